@@ -94,7 +94,7 @@ def test_a_documented_command_works_beside_a_broker(request, words):
     is_guarded = "--authority" in words
     running = request.getfixturevalue("guarded" if is_guarded else "running")
     assert running.cli("produce", "hello", "one", "two", *access(["--login"] if is_guarded else [])).returncode == 0
-    program, *args = brief(words) if words[1] == "bench" else words
+    program, *args = brief(words) if words[1] == "bench" and len(words) > 2 else words
     program = binary() if program == "rapidmq" else program
 
     if program == "curl" and "-i" not in args:
@@ -106,7 +106,7 @@ def test_a_documented_command_works_beside_a_broker(request, words):
         return subprocess.run(command, cwd=running.home, env=home, capture_output=True, text=True, timeout=120)
 
     done = run(*args)
-    if "required arguments were not provided" in done.stderr:
+    if "required arguments were not provided" in done.stderr or "\nCommands:\n" in done.stderr:
         done = run(*args, "--help")  # A verb that is only spoken of.
     elif args[0] == "check":
         assert done.returncode == 5 and "fix: stop the broker" in done.stderr
