@@ -6,6 +6,8 @@
 //! Source: architecture.md A5 and section 5.
 #![forbid(unsafe_code)]
 
+pub mod access;
+pub mod audit;
 pub mod catalogue;
 pub mod cluster;
 pub mod command;

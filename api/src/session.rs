@@ -17,6 +17,7 @@ use model::ids::{ConnectionId, ShardId};
 use model::meter::table::DoorMeters;
 use model::time::{Instant, Now};
 
+use crate::access::Principal;
 use crate::quota::Till;
 use crate::{Command, Reply, Ticket};
 
@@ -48,9 +49,21 @@ pub type SessionFactory = Arc<dyn Fn(ConnectionContext, Now) -> Box<dyn Session>
 #[derive(Debug, Default)]
 pub struct CommandSink {
     queue: VecDeque<(Ticket, Command)>,
+    principal: Option<Arc<Principal>>,
 }
 
 impl CommandSink {
+    /// Says who the connection is from now on, the commands that are queued included.
+    pub fn introduce(&mut self, principal: Arc<Principal>) {
+        self.principal = Some(principal);
+    }
+
+    /// Who was introduced since the last call.
+    #[inline]
+    pub fn take_principal(&mut self) -> Option<Arc<Principal>> {
+        self.principal.take()
+    }
+
     /// Appends a command.
     #[inline]
     pub fn push(&mut self, ticket: Ticket, command: Command) {
