@@ -64,7 +64,7 @@ pub(crate) struct ServeConfig {
     /// What clients are told; an address of the listener if `None`.
     pub(crate) kafka_advertise: Option<Endpoint>,
     /// TLS of the Kafka listener; it speaks in the clear without.
-    pub(crate) tls: Option<Arc<tls::ServerConfig>>,
+    pub(crate) tls: Option<Arc<tls::Acceptor>>,
     /// Whether clients of the Kafka listener must log in.
     pub(crate) login: bool,
     /// Health, metrics and state over HTTP; none if `None`.
@@ -355,7 +355,7 @@ fn sessions(config: &ServeConfig, broker: &BrokerConfig) -> SessionFactory {
         false => kafka::session_factory(own),
     };
     match &config.tls {
-        Some(tls) => tls::wrap(Arc::clone(tls), kafka),
+        Some(tls) => tls::wrap(Arc::clone(tls), tls::Profile::Mutual, kafka),
         None => kafka,
     }
 }

@@ -1,6 +1,6 @@
-//! Configurations of both sides, from files that were read.
+//! PEM files, and the client side's configuration.
 //!
-//! Owns: versions, key exchange, who is believed.
+//! Owns: [`Identity`], [`TlsError`].
 //! Never: reads a file; accepts a certificate without its key.
 //! Invariants: TLS 1.2 with forward secrecy is the least; a hybrid key exchange is preferred where the client knows one.
 //! Source: security.md section 4.
@@ -10,8 +10,9 @@ use std::sync::Arc;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::WebPkiClientVerifier;
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::{ClientConfig, RootCertStore};
+
+use crate::Certificate;
 
 /// Why certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -30,7 +31,7 @@ pub enum TlsError {
 }
 
 impl TlsError {
-    fn unreadable(what: &'static str) -> impl FnOnce(rustls::pki_types::pem::Error) -> Self {
+    pub(crate) fn unreadable<E: ToString>(what: &'static str) -> impl FnOnce(E) -> Self {
         move |error| Self::Unreadable {
             what,
             why: error.to_string(),
@@ -40,7 +41,12 @@ impl TlsError {
 
 impl From<rustls::Error> for TlsError {
     fn from(error: rustls::Error) -> Self {
-        Self::Refused(error.to_string())
+        Self::Refused(match error {
+            rustls::Error::InconsistentKeys(_) => {
+                "the key belongs to another certificate".to_owned()
+            }
+            _ => error.to_string(),
+        })
     }
 }
 
@@ -60,18 +66,22 @@ impl std::fmt::Debug for Identity<'_> {
 }
 
 impl Identity<'_> {
-    fn chain(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    pub(crate) fn chain(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         certificates("certificate", self.certificate)
     }
 
-    fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
-        PrivateKeyDer::from_pem_slice(self.key).map_err(TlsError::unreadable("private key"))
+    pub(crate) fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
+        let key = PrivateKeyDer::from_pem_slice(self.key).ok();
+        key.ok_or("no unencrypted PEM key in it")
+            .map_err(TlsError::unreadable("private key"))
     }
 }
 
 fn certificates(what: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let all = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
-    let all = all.map_err(TlsError::unreadable(what))?;
+    // The parser's message may quote a line, and the file may hold a private key (V6).
+    let all =
+        all.map_err(|_| TlsError::unreadable(what)("the PEM text is malformed or cut off"))?;
     if all.is_empty() {
         let why = "no certificate in it".to_owned();
         return Err(TlsError::Unreadable { what, why });
@@ -79,7 +89,15 @@ fn certificates(what: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'st
     Ok(all)
 }
 
-fn roots(what: &'static str, pem: &[u8]) -> Result<Arc<RootCertStore>, TlsError> {
+/// The certificates of a file; at least one.
+pub(crate) fn described(what: &'static str, pem: &[u8]) -> Result<Vec<Certificate>, TlsError> {
+    let all = certificates(what, pem)?;
+    let all: Option<_> = all.iter().map(|der| Certificate::parse(der)).collect();
+    all.ok_or("a certificate in it is malformed")
+        .map_err(TlsError::unreadable(what))
+}
+
+pub(crate) fn roots(what: &'static str, pem: &[u8]) -> Result<Arc<RootCertStore>, TlsError> {
     let mut store = RootCertStore::empty();
     for one in certificates(what, pem)? {
         store.add(one)?;
@@ -87,34 +105,8 @@ fn roots(what: &'static str, pem: &[u8]) -> Result<Arc<RootCertStore>, TlsError>
     Ok(Arc::new(store))
 }
 
-fn provider() -> Arc<CryptoProvider> {
+pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
-}
-
-/// How a listener answers. With `client_authority` clients must show a certificate that it signed.
-///
-/// # Errors
-/// What was read cannot be used.
-pub fn server_config(
-    identity: &Identity<'_>,
-    client_authority: Option<&[u8]>,
-) -> Result<Arc<ServerConfig>, TlsError> {
-    let provider = provider();
-    let builder = ServerConfig::builder_with_provider(Arc::clone(&provider));
-    let builder = builder.with_safe_default_protocol_versions()?;
-    let builder = match client_authority {
-        Some(pem) => {
-            let roots = roots("authority of the clients", pem)?;
-            let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider).build();
-            let verifier = verifier.map_err(|error| TlsError::Refused(error.to_string()))?;
-            builder.with_client_cert_verifier(verifier)
-        }
-        None => builder.with_no_client_auth(),
-    };
-    let mut config = builder.with_single_cert(identity.chain()?, identity.key()?)?;
-    // Tickets cost memory and an allocation per connection, and clients of Kafka hardly resume.
-    config.send_tls13_tickets = 0;
-    Ok(Arc::new(config))
 }
 
 /// How a client asks: it believes what `authority` signed, and shows `identity` if the broker wants one.

@@ -5,6 +5,7 @@
 //! Invariants: they are valid for [`DAYS`] days and for the names that were given.
 //! Source: security.md section 4 (`certs dev`).
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use rcgen::{
@@ -12,7 +13,7 @@ use rcgen::{
     KeyUsagePurpose,
 };
 
-use crate::TlsError;
+use crate::{Acceptor, Identity, Material, Options, TlsError};
 
 /// How long the certificates are valid.
 pub const DAYS: u64 = 30;
@@ -37,6 +38,29 @@ impl std::fmt::Debug for Certificates {
     }
 }
 
+impl Certificates {
+    /// The broker's certificate, with the authority as that of its clients.
+    #[must_use]
+    pub fn material(&self) -> Material<'_> {
+        Material {
+            identity: Identity {
+                certificate: self.server.as_bytes(),
+                key: self.server_key.as_bytes(),
+            },
+            client_authority: Some(self.authority.as_bytes()),
+            revocations: None,
+        }
+    }
+
+    /// An acceptor with [`Self::material`] and the default options.
+    ///
+    /// # Errors
+    /// The certificates are not valid at `now`.
+    pub fn acceptor(&self, now: Duration) -> Result<Arc<Acceptor>, TlsError> {
+        Acceptor::new(Options::default(), &self.material(), now)
+    }
+}
+
 impl From<rcgen::Error> for TlsError {
     fn from(error: rcgen::Error) -> Self {
         Self::Refused(error.to_string())
@@ -57,6 +81,8 @@ pub fn certificates(names: Vec<String>, now: Duration) -> Result<Certificates, T
     let signed = |name: &str, names: Vec<String>, purpose| {
         let mut params = named(name, names, now)?;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        // Strict verifiers, such as that of Python 3.13, require it.
+        params.use_authority_key_identifier_extension = true;
         params.extended_key_usages = vec![purpose];
         let key = KeyPair::generate()?;
         let certificate = params.signed_by(&key, &issuer)?;

@@ -6,11 +6,19 @@
 //! Source: security.md section 4; ADR-0021.
 #![forbid(unsafe_code)]
 
+mod acceptor;
+mod clients;
 mod config;
 pub mod dev;
+mod rules;
 mod session;
+mod x509;
 
-pub use config::{Identity, TlsError, client_config, server_config};
-pub use rustls::pki_types::ServerName;
+pub use acceptor::{Acceptor, Material, Options, PostQuantum, Profile, Version};
+pub use clients::Refusal;
+pub use config::{Identity, TlsError, client_config};
+pub use rules::{RuleError, Rules};
+pub use rustls::pki_types::{CertificateDer, ServerName};
 pub use rustls::{ClientConfig, ClientConnection, ServerConfig, StreamOwned};
 pub use session::wrap;
+pub use x509::Certificate;

@@ -19,7 +19,9 @@ use api::{
 };
 use bytes::{BufMut as _, Bytes, BytesMut};
 use model::time::{Instant, Now};
-use rustls::{ServerConfig, ServerConnection};
+use rustls::ServerConnection;
+
+use crate::{Acceptor, Profile};
 
 /// How long a client may take until the handshake is done.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
@@ -34,11 +36,11 @@ const HANDSHAKE_RECORD: u8 = 22;
 
 /// Puts TLS around the sessions of a factory.
 #[must_use]
-pub fn wrap(config: Arc<ServerConfig>, inner: SessionFactory) -> SessionFactory {
+pub fn wrap(acceptor: Arc<Acceptor>, profile: Profile, inner: SessionFactory) -> SessionFactory {
     Arc::new(move |context, now: Now| {
         Box::new(TlsSession {
             stage: Stage::Handshake(Handshake {
-                connection: ServerConnection::new(Arc::clone(&config))
+                connection: ServerConnection::new(acceptor.config(profile))
                     .ok()
                     .map(Box::new),
                 inner: Arc::clone(&inner),

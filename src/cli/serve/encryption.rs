@@ -8,7 +8,7 @@
 use std::fs;
 use std::sync::Arc;
 
-use tls::{Identity, ServerConfig};
+use tls::{Acceptor, Identity, Material, Options};
 
 use crate::cli::failure::{Failure, Kind};
 use crate::config::Settings;
@@ -17,7 +17,7 @@ use crate::config::Settings;
 ///
 /// # Errors
 /// A file cannot be read or used, or is named without a certificate.
-pub(super) fn config(settings: &Settings) -> Result<Option<Arc<ServerConfig>>, Failure> {
+pub(super) fn config(settings: &Settings) -> Result<Option<Arc<Acceptor>>, Failure> {
     let Some(certificate) = read(settings, "tls.certificate")? else {
         let alone = ["tls.key", "tls.client-authority"];
         let alone = alone
@@ -35,7 +35,16 @@ pub(super) fn config(settings: &Settings) -> Result<Option<Arc<ServerConfig>>, F
         certificate: &certificate,
         key: key.as_deref().unwrap_or(&certificate),
     };
-    let config = tls::server_config(&identity, authority.as_deref());
+    let material = Material {
+        identity,
+        client_authority: authority.as_deref(),
+        revocations: None,
+    };
+    let config = Acceptor::new(
+        Options::default(),
+        &material,
+        crate::cli::clock::since_epoch(),
+    );
     config.map(Some).map_err(|error| {
         let file = settings.text("tls.certificate");
         Failure::new(Kind::Usage, format!("the broker cannot speak TLS with {file}"))

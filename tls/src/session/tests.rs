@@ -8,7 +8,7 @@ use model::ids::{ConnectionId, ShardId};
 use rustls::{ClientConfig, ClientConnection};
 
 use super::*;
-use crate::{Identity, client_config, dev, server_config};
+use crate::{Identity, client_config, dev};
 
 /// Answers every line with itself, as often as its first byte says; `!` ends the connection.
 struct Echo {
@@ -92,7 +92,7 @@ struct Wire {
 }
 
 impl Wire {
-    fn new(client: Arc<ClientConfig>, server: Arc<ServerConfig>) -> Self {
+    fn new(client: Arc<ClientConfig>, server: &Arc<Acceptor>, profile: Profile) -> Self {
         let name = "localhost".try_into().unwrap();
         let inner: SessionFactory = Arc::new(|_, _| {
             Box::new(Echo {
@@ -102,7 +102,7 @@ impl Wire {
         });
         Self {
             client: ClientConnection::new(client, name).unwrap(),
-            session: wrap(server, inner)(context(), Now::default()),
+            session: wrap(Arc::clone(server), profile, inner)(context(), Now::default()),
             piece: usize::MAX,
             heard: Vec::new(),
             is_closed: false,
@@ -179,19 +179,18 @@ fn context() -> ConnectionContext {
     }
 }
 
+/// rustls verifies against the system's clock, so certificates of a fixed date would expire.
+fn today() -> Duration {
+    Duration::from_secs(rustls::pki_types::UnixTime::now().as_secs())
+}
+
 fn certificates() -> dev::Certificates {
-    // 2026.
-    let now = Duration::from_secs(1_796_000_000);
-    dev::certificates(vec!["localhost".to_owned()], now).unwrap()
+    dev::certificates(vec!["localhost".to_owned()], today()).unwrap()
 }
 
 fn wire(made: &dev::Certificates) -> Wire {
-    let server = Identity {
-        certificate: made.server.as_bytes(),
-        key: made.server_key.as_bytes(),
-    };
     let client = client_config(made.authority.as_bytes(), None).unwrap();
-    Wire::new(client, server_config(&server, None).unwrap())
+    Wire::new(client, &made.acceptor(today()).unwrap(), Profile::Encrypted)
 }
 
 #[test]
@@ -273,19 +272,15 @@ fn a_handshake_that_takes_too_long_or_too_much_ends() {
 #[test]
 fn a_listener_that_wants_certificates_lets_nobody_in_without() {
     let made = certificates();
-    let server = Identity {
-        certificate: made.server.as_bytes(),
-        key: made.server_key.as_bytes(),
-    };
     let own = Identity {
         certificate: made.client.as_bytes(),
         key: made.client_key.as_bytes(),
     };
     let authority = made.authority.as_bytes();
-    let server = server_config(&server, Some(authority)).unwrap();
+    let server = made.acceptor(today()).unwrap();
     for (identity, is_let_in) in [(None, false), (Some(&own), true)] {
         let client = client_config(authority, identity).unwrap();
-        let mut wire = Wire::new(client, Arc::clone(&server));
+        let mut wire = Wire::new(client, &server, Profile::Mutual);
         wire.client.writer().write_all(b"hello\n").unwrap();
         assert_eq!(wire.talk().is_ok(), is_let_in);
         assert_eq!(wire.read() == b"hello\n", is_let_in);
@@ -301,10 +296,17 @@ fn files_that_do_not_fit_are_named() {
             certificate: certificate.as_bytes(),
             key: key.as_bytes(),
         };
-        server_config(&identity, None)
-            .map(drop)
-            .unwrap_err()
-            .to_string()
+        Acceptor::new(
+            crate::Options::default(),
+            &crate::Material {
+                identity,
+                ..made.material()
+            },
+            today(),
+        )
+        .map(drop)
+        .unwrap_err()
+        .to_string()
     };
     assert!(of("nothing", &made.server_key).contains("certificate"));
     assert!(of(&made.server, "nothing").contains("private key"));
