@@ -349,7 +349,7 @@ fn start(
 fn sessions(config: &ServeConfig, broker: &BrokerConfig) -> SessionFactory {
     let own = kafka_config(config, broker);
     // Whoever listens reads a password of PLAIN.
-    let is_safe = |one: &Mechanism| config.tls.is_some() || *one != Mechanism::Plain;
+    let is_safe = |one: &Mechanism| config.tls.is_some() || !one.needs_tls();
     let kafka = match config.login {
         true => kafka::login_factory(own, Mechanism::ALL.into_iter().filter(is_safe).collect()),
         false => kafka::session_factory(own),

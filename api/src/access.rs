@@ -22,6 +22,10 @@ pub struct Principal {
     pub address: IpAddr,
     /// How the name was proven.
     pub proof: Proof,
+    /// The id of the access token that was the proof.
+    pub token: Option<String>,
+    /// When the proof expires, in milliseconds since 1970.
+    pub expires_ms: Option<i64>,
 }
 
 /// How a principal proved its name.
@@ -50,6 +54,8 @@ impl Principal {
             roles: Vec::new(),
             address: address.to_canonical(),
             proof,
+            token: None,
+            expires_ms: None,
         }
     }
 }

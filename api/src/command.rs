@@ -54,6 +54,8 @@ pub enum Route<'a> {
     Transaction(&'a str),
     /// This shard.
     Shard(ShardId),
+    /// The shard that this number falls to.
+    Key(u64),
 }
 
 impl Command {
@@ -68,7 +70,8 @@ impl Command {
             Self::Survey(command) => Route::Shard(command.shard()),
             Self::Quota(command) => command.route(),
             Self::Topic(_) | Self::Cluster(_) | Self::Config(_) => Route::Here,
-            Self::Producer(_) | Self::Login(_) => Route::Here,
+            Self::Login(command) => command.route(),
+            Self::Producer(_) => Route::Here,
         }
     }
 }

@@ -23,9 +23,11 @@ pub mod problem;
 pub mod producer;
 pub mod quota;
 pub mod reply;
+mod secret;
 pub mod session;
 pub mod submit;
 pub mod survey;
+pub mod token;
 pub mod topic;
 pub mod transaction;
 
@@ -43,6 +45,7 @@ pub use problem::Problem;
 pub use producer::{ProducerCommand, ProducerReply};
 pub use quota::{QuotaCommand, QuotaReply};
 pub use reply::Reply;
+pub use secret::Secret;
 pub use session::{
     ChunkSink, CommandSink, ConnectionContext, Session, SessionError, SessionFactory,
     TransmitStatus,

@@ -7,6 +7,8 @@
 
 use model::ids::BrokerId;
 
+use crate::login::LoginConfig;
+
 /// Everything the operator sets that the core must know.
 #[derive(Clone, Debug)]
 pub struct BrokerConfig {
@@ -14,6 +16,8 @@ pub struct BrokerConfig {
     pub broker: BrokerId,
     /// Cluster id, 22 characters.
     pub cluster_id: String,
+    /// `login.*` and `oauth.*`.
+    pub login: LoginConfig,
     /// `num.partitions`.
     pub partitions_default: u32,
     /// `default.replication.factor`.
@@ -47,6 +51,7 @@ impl Default for BrokerConfig {
         Self {
             broker: BrokerId::new(1),
             cluster_id: String::new(),
+            login: LoginConfig::default(),
             partitions_default: 1,
             replication_factor_default: 1,
             auto_create_topics: true,

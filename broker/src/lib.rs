@@ -12,6 +12,7 @@ pub mod config;
 pub mod coordinator;
 pub mod deadlines;
 pub mod group;
+pub mod login;
 pub mod metadata;
 pub mod partition;
 pub mod ports;

@@ -9,6 +9,7 @@ pub mod apply;
 mod catalogue;
 pub mod codec;
 pub mod configs;
+mod decoys;
 pub mod image;
 mod internal;
 pub mod names;
@@ -17,6 +18,7 @@ pub mod plan;
 pub mod quotas;
 pub mod settings;
 pub mod telemetry;
+pub mod tokens;
 pub mod users;
 pub mod view;
 
@@ -116,6 +118,10 @@ pub enum MetadataCommand {
     AllocateProducerIds(BrokerId),
     /// Set and remove quotas of clients.
     AlterQuotas(Vec<QuotaSetting>),
+    /// Store an access token.
+    CreateToken(Box<tokens::Token>),
+    /// Remove the access token with this id.
+    RevokeToken(String),
     /// Change what users log in with.
     AlterUsers(Vec<UserChange>),
 }

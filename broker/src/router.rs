@@ -10,6 +10,7 @@ use std::sync::Arc;
 use api::metadata::TopicKey;
 use api::{Command, Route};
 use model::ids::{PartitionId, ShardId};
+use model::prng::Prng;
 
 use crate::metadata::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, group_partition, shard_of};
 
@@ -53,6 +54,11 @@ impl Router {
             Route::Here => self.me,
             Route::Shard(shard) if shard.get() < self.shards => shard,
             Route::Shard(_) => self.me,
+            Route::Key(key) => {
+                // Keys may differ in their high bits only.
+                let index = Prng::new(key).next_u64() % u64::from(self.shards);
+                u16::try_from(index).map_or(self.me, ShardId::new)
+            }
             Route::Partition(topic, partition) => self.owner_of_partition(topic, partition),
             Route::Group(group) => self.owner_of_key(OFFSETS_TOPIC, group),
             Route::Transaction(id) => self.owner_of_key(TRANSACTIONS_TOPIC, id),

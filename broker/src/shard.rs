@@ -41,6 +41,7 @@ use crate::config::BrokerConfig;
 use crate::coordinator::Host;
 use crate::deadlines::Deadlines;
 use crate::group::{GroupConfig, Groups};
+use crate::login::Logins;
 use crate::metadata::{Image, telemetry};
 use crate::ports::{CoreMessage, Proposal};
 use crate::quota::Ledger;
@@ -156,7 +157,7 @@ pub struct Shard {
     producer_ids: ProducerIds,
     quotas: Rc<Ledger>,
     prng: Prng,
-    secrets: crypto::Stream,
+    logins: Logins,
     outputs: VecDeque<Output>,
     phase: Phase,
     meters: Arc<ShardMeters>,
@@ -170,7 +171,7 @@ impl Shard {
     /// If the configuration names a shard that does not exist.
     #[must_use]
     pub fn new(config: ShardConfig, store: Store, image: Arc<Image>, now: Now) -> Self {
-        let secrets = crypto::Stream::new(&config.secret);
+        let logins = Logins::new(config.broker.login.clone(), &config.secret);
         assert!(
             config.shard.get() < config.shards,
             "this shard is one of the shards"
@@ -194,7 +195,7 @@ impl Shard {
             producer_ids: ProducerIds::default(),
             quotas: Rc::new(quotas),
             prng,
-            secrets,
+            logins,
             outputs: VecDeque::new(),
             phase: Phase::Running,
             meters: Arc::default(),

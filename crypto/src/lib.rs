@@ -1,12 +1,15 @@
 //! Arithmetic of logins.
 //!
-//! Owns: SCRAM on both sides, checks of passwords, random bytes from a seed.
+//! Owns: SCRAM on both sides, checks of passwords and signed tokens, random bytes from a seed.
 //! Never: performs I/O, draws a random number of its own, shows a secret.
 //! Invariants: secrets are compared in constant time and have no text form.
 //! Source: security.md sections 3, 5 and 11.
 #![forbid(unsafe_code)]
 
+mod fingerprint;
+pub mod jwt;
 pub mod scram;
 mod stream;
 
+pub use fingerprint::{Fingerprint, Fingerprints};
 pub use stream::Stream;

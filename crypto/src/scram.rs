@@ -13,6 +13,7 @@ use std::num::NonZeroU32;
 
 use aws_lc_rs::{constant_time, digest, hmac, pbkdf2};
 use text::{Attributes, decode, encode};
+use zeroize::Zeroizing;
 
 /// Iterations that a verifier has at least: fewer make guessing cheap.
 pub const ITERATIONS_MIN: u32 = 4_096;
@@ -20,6 +21,8 @@ pub const ITERATIONS_MIN: u32 = 4_096;
 pub const ITERATIONS_MAX: u32 = 16_384;
 /// Iterations that we choose.
 pub const ITERATIONS: u32 = 8_192;
+/// The Java client writes its salts as numbers in base 36.
+const SALT_DIGITS: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyz";
 /// Bytes of any message of a client.
 const MESSAGE_BYTES_MAX: usize = 4_096;
 
@@ -93,6 +96,23 @@ impl Hash {
     }
 }
 
+/// What a challenge reveals of the tool that hashed a password. Unknown users must look the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Shape {
+    iterations: u32,
+    salt_bytes: usize,
+    is_salt_text: bool,
+}
+
+impl Shape {
+    /// The shape of the verifiers that this program makes.
+    pub const OWN: Self = Self {
+        iterations: ITERATIONS,
+        salt_bytes: 24,
+        is_salt_text: false,
+    };
+}
+
 /// What a broker keeps of a password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Verifier {
@@ -118,7 +138,7 @@ impl Verifier {
     /// Of a password that was salted already, as clients send it.
     #[must_use]
     pub fn of_salted(hash: Hash, salted: &[u8], salt: &[u8], iterations: u32) -> Self {
-        let client_key = hash.sign(salted, b"Client Key");
+        let client_key = Zeroizing::new(hash.sign(salted, b"Client Key"));
         Self {
             iterations,
             salt: salt.to_vec(),
@@ -130,26 +150,43 @@ impl Verifier {
     /// Of a password.
     #[must_use]
     pub fn of_password(hash: Hash, password: &[u8], salt: &[u8]) -> Self {
-        let salted = hash.salted(password, salt, ITERATIONS);
+        let salted = Zeroizing::new(hash.salted(password, salt, ITERATIONS));
         Self::of_salted(hash, &salted, salt, ITERATIONS)
     }
 
     /// What an unknown user is challenged with: always the same for a name, and never right.
     #[must_use]
-    pub fn of_nobody(hash: Hash, secret: &[u8], name: &str) -> Self {
-        let salt = hash.sign(secret, name.as_bytes());
+    pub fn of_nobody(hash: Hash, secret: &[u8], name: &str, shape: Shape) -> Self {
+        let key = hash.sign(secret, name.as_bytes());
+        let bytes = (0..=u8::MAX).flat_map(|block| hash.sign(&key, &[block]));
+        let salt = bytes
+            .take(shape.salt_bytes)
+            .map(|byte| match shape.is_salt_text {
+                true => SALT_DIGITS[usize::from(byte) % SALT_DIGITS.len()],
+                false => byte,
+            });
         Self {
-            iterations: ITERATIONS,
-            salt: salt[..24].to_vec(),
+            iterations: shape.iterations,
+            salt: salt.collect(),
             stored_key: Vec::new(),
             server_key: Vec::new(),
+        }
+    }
+
+    /// What a stranger sees of it in a challenge.
+    #[must_use]
+    pub fn shape(&self) -> Shape {
+        Shape {
+            iterations: self.iterations,
+            salt_bytes: self.salt.len(),
+            is_salt_text: self.salt.iter().all(|byte| SALT_DIGITS.contains(byte)),
         }
     }
 
     /// Whether this is the password: milliseconds of work.
     #[must_use]
     pub fn accepts(&self, hash: Hash, password: &[u8]) -> bool {
-        let salted = hash.salted(password, &self.salt, self.iterations);
+        let salted = Zeroizing::new(hash.salted(password, &self.salt, self.iterations));
         let other = Self::of_salted(hash, &salted, &self.salt, self.iterations);
         constant_time::verify_slices_are_equal(&self.stored_key, &other.stored_key).is_ok()
     }
@@ -203,7 +240,6 @@ fn readable(message: &[u8]) -> Result<&str, ScramError> {
 }
 
 /// A login that waits for its proof.
-#[derive(Debug)]
 pub struct Challenge {
     hash: Hash,
     verifier: Verifier,
@@ -238,6 +274,18 @@ impl Challenge {
         self.sent.as_bytes()
     }
 
+    /// The name that the client gave.
+    #[must_use]
+    pub fn user(&self) -> &str {
+        &self.hello.user
+    }
+
+    /// What the proof is checked against.
+    #[must_use]
+    pub const fn verifier(&self) -> &Verifier {
+        &self.verifier
+    }
+
     /// Judges the proof; the last message to the client, and who it is.
     ///
     /// # Errors
@@ -249,6 +297,12 @@ impl Challenge {
         let binding = attributes.expect('c').ok_or(ScramError::Malformed)?;
         let nonce = attributes.expect('r').ok_or(ScramError::Malformed)?;
         let proof = decode(proof).ok_or(ScramError::Malformed)?;
+        // librdkafka before 2.6.1, and so the kcat of most distributions, sends its own nonce twice. Exactly that form is
+        // accepted too. It contains the whole nonce of this login, so it cannot be replayed.
+        let nonce = match nonce.strip_prefix(&self.hello.nonce) {
+            Some(rest) if rest.len() == self.nonce.len() => rest,
+            _ => nonce,
+        };
         let is_same =
             constant_time::verify_slices_are_equal(nonce.as_bytes(), self.nonce.as_bytes());
         if binding != encode(self.hello.binding.as_bytes()) || is_same.is_err() {
@@ -260,7 +314,7 @@ impl Challenge {
             return Err(ScramError::Refused);
         }
         let client_key: Vec<u8> = proof.iter().zip(&signature).map(|(a, b)| a ^ b).collect();
-        let stored = self.hash.of(&client_key);
+        let stored = self.hash.of(&Zeroizing::new(client_key));
         constant_time::verify_slices_are_equal(&stored, &self.verifier.stored_key)
             .map_err(|_| ScramError::Refused)?;
         let own = self.hash.sign(&self.verifier.server_key, said.as_bytes());

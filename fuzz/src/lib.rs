@@ -11,6 +11,7 @@ pub mod codec;
 pub mod configuration;
 pub mod coordinator_log;
 pub mod http_text;
+pub mod jwt;
 pub mod kafka_request;
 pub mod kafka_stream;
 pub mod login;
@@ -19,6 +20,7 @@ pub mod raft_files;
 pub mod raft_message;
 pub mod recovery;
 mod replies;
+pub mod sasl;
 pub mod storage_format;
 
 // Links to parts of the root package, which is no library, at the paths they have there.

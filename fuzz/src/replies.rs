@@ -83,7 +83,8 @@ fn quorum() -> (QuorumView, Vec<BrokerEndpoint>) {
 fn login_reply(command: &LoginCommand, fails: bool) -> LoginReply {
     match command {
         // Where nobody logs in there is no token.
-        LoginCommand::Token { .. } => LoginReply::Step(LoginStep::Refused),
+        LoginCommand::Step { .. } => LoginReply::Step(LoginStep::Unavailable),
+        LoginCommand::Tokens { .. } => LoginReply::Tokens(Err(api::token::TokenError::WrongLogin)),
         LoginCommand::Users(_) if fails => LoginReply::Users(Vec::new()),
         LoginCommand::Users(_) => LoginReply::Users(vec![UserView {
             name: "anna".to_owned(),

@@ -10,12 +10,13 @@ use std::path::Path;
 
 type Target = (&'static str, fn(&[u8]));
 
-const TARGETS: [Target; 13] = [
+const TARGETS: [Target; 15] = [
     ("batch", rapidmq_fuzz::batch::run),
     ("codec", rapidmq_fuzz::codec::run),
     ("configuration", rapidmq_fuzz::configuration::run),
     ("coordinator_log", rapidmq_fuzz::coordinator_log::run),
     ("http_text", rapidmq_fuzz::http_text::run),
+    ("jwt", rapidmq_fuzz::jwt::run),
     ("kafka_request", rapidmq_fuzz::kafka_request::run),
     ("kafka_stream", rapidmq_fuzz::kafka_stream::run),
     ("login", rapidmq_fuzz::login::run),
@@ -23,6 +24,7 @@ const TARGETS: [Target; 13] = [
     ("raft_files", rapidmq_fuzz::raft_files::run),
     ("raft_message", rapidmq_fuzz::raft_message::run),
     ("recovery", rapidmq_fuzz::recovery::run),
+    ("sasl", rapidmq_fuzz::sasl::run),
     ("storage_format", rapidmq_fuzz::storage_format::run),
 ];
 

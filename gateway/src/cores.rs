@@ -163,7 +163,11 @@ impl Cores {
     fn home(&self, command: &Command, number: u64) -> ShardId {
         match command.route() {
             Route::Shard(shard) => shard,
-            Route::Here | Route::Partition(..) | Route::Group(_) | Route::Transaction(_) => {
+            Route::Here
+            | Route::Key(_)
+            | Route::Partition(..)
+            | Route::Group(_)
+            | Route::Transaction(_) => {
                 let turn = number % u64::from(self.shards);
                 ShardId::new(u16::try_from(turn).unwrap_or(0))
             }

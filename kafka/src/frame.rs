@@ -109,6 +109,15 @@ pub(crate) fn length(received: &[u8], ceiling: usize) -> Result<Option<usize>, S
     Ok(Some(PREFIX_BYTES + bytes))
 }
 
+/// Whether the frame at the front of `received` is a step of a login.
+pub(crate) fn is_sasl(received: &[u8]) -> bool {
+    let Some(&[.., high, low]) = received.first_chunk::<{ PREFIX_BYTES + 2 }>() else {
+        return false;
+    };
+    let key = i16::from_be_bytes([high, low]);
+    key == ApiKey::SaslHandshake.to_wire() || key == ApiKey::SaslAuthenticate.to_wire()
+}
+
 fn too_large(bytes: usize, limit: usize) -> SessionError {
     let wide = |value: usize| u64::try_from(value).unwrap_or(u64::MAX);
     SessionError::FrameTooLarge {

@@ -18,6 +18,7 @@ use crate::config::KafkaConfig;
 use crate::error_map::Code;
 use crate::frame::Request;
 use crate::handlers::{Appends, Sessions};
+use crate::jobs::Jobs;
 use crate::tab::Tab;
 use crate::telemetry::Telemetry;
 use crate::trust::Trust;
@@ -87,6 +88,8 @@ pub(crate) struct Kept {
     pub(crate) telemetry: Telemetry,
     /// Whether its compressed batches are what their headers say.
     pub(crate) trust: Trust,
+    /// What it has another thread do.
+    pub(crate) jobs: Jobs,
     /// What it owes.
     pub(crate) tab: Tab,
     // Where a response is written; never of more capacity than a short one needed.

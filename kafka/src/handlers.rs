@@ -17,6 +17,7 @@ mod consumer_group_describe;
 mod consumer_group_heartbeat;
 mod create_partitions;
 mod create_topics;
+mod delegation_tokens;
 mod delete_groups;
 mod delete_records;
 mod delete_topics;
@@ -128,6 +129,10 @@ pub(crate) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         ApiKey::PushTelemetry => in_turn(call, request, push_telemetry::start),
         ApiKey::ListConfigResources => in_turn(call, request, list_config_resources::start),
         ApiKey::DescribeTopicPartitions => in_turn(call, request, describe_topic_partitions::start),
+        ApiKey::CreateDelegationToken => delegation_tokens::create(call, request),
+        ApiKey::RenewDelegationToken => in_turn(call, request, delegation_tokens::renew),
+        ApiKey::ExpireDelegationToken => delegation_tokens::expire(call, request),
+        ApiKey::DescribeDelegationToken => in_turn(call, request, delegation_tokens::describe),
         ApiKey::SaslHandshake => sasl::handshake(call, request),
         ApiKey::SaslAuthenticate => sasl::authenticate(call, request),
         ApiKey::DescribeUserScramCredentials => scram_credentials::describe(call, request),

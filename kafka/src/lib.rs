@@ -16,6 +16,7 @@ mod features;
 mod frame;
 mod gather;
 mod handlers;
+mod jobs;
 mod limits;
 mod login;
 mod session;

@@ -13,11 +13,12 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::session::{Job, Parcel};
 use api::{
     ChunkSink, CommandSink, ConnectionContext, Reply, Session, SessionError, SessionFactory,
     Ticket, TransmitStatus,
 };
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use model::time::{Instant, Now};
 
 use self::slots::{Pending, Slot, Slots};
@@ -25,6 +26,7 @@ use crate::config::KafkaConfig;
 use crate::frame::{self, Parsed, Request};
 use crate::gather::{Call, Exchange, Gather, Kept, RequestSeq, Response, Step, Work, split_ticket};
 use crate::handlers;
+use crate::jobs::Jobs;
 use crate::limits::{IN_FLIGHT_BYTES_MAX, READY_BYTES_MAX};
 use crate::tab::Tab;
 use crate::versions::Api;
@@ -46,6 +48,8 @@ pub struct KafkaSession {
     reading: Reading,
     // The last transmission made room that somebody waits for: frames left unread, or a long poll.
     is_woken: bool,
+    // Reading stops before a SASL request: the login around this session takes it.
+    has_login: bool,
 }
 
 /// Makes sessions with this configuration.
@@ -74,6 +78,7 @@ impl KafkaSession {
             kept: Kept::default(),
             reading: Reading::Open,
             is_woken: false,
+            has_login: false,
         }
     }
 
@@ -81,6 +86,27 @@ impl KafkaSession {
     pub(crate) fn name_user(&mut self, user: &str) {
         self.context.user = Some(user.into());
         self.kept.tab = Tab::default();
+        self.has_login = true;
+    }
+
+    /// Sends a frame of the login behind the answers to earlier requests.
+    pub(crate) fn say(&mut self, frame: Bytes) {
+        if self.reading == Reading::Open {
+            self.slots.push(Slot::Ready(Response::One(frame)));
+        }
+    }
+
+    /// Ends the connection once earlier requests are answered.
+    pub(crate) fn end(&mut self, error: SessionError) -> Result<(), SessionError> {
+        if self.reading == Reading::Open {
+            self.fail(error);
+        }
+        self.verdict()
+    }
+
+    /// The jobs of the connection, those of its login included.
+    pub(crate) fn jobs(&mut self) -> &mut Jobs {
+        &mut self.kept.jobs
     }
 
     fn take_frame(
@@ -257,6 +283,9 @@ impl Session for KafkaSession {
         while self.reading == Reading::Open && !self.is_full() {
             let outcome = match frame::length(received, self.config.frame_bytes_max) {
                 Ok(Some(total)) if received.len() >= total => {
+                    if self.has_login && frame::is_sasl(received) {
+                        break;
+                    }
                     let frame = received.split_to(total);
                     self.take_frame(now, frame, out)
                 }
@@ -314,6 +343,20 @@ impl Session for KafkaSession {
             self.slots.drop_after(seq);
             self.drive(now, seq, out, |gather, call| gather.handle_timeout(call));
         }
+    }
+
+    fn poll_job(&mut self) -> Option<Job> {
+        self.kept.jobs.poll()
+    }
+
+    fn handle_outcome(
+        &mut self,
+        _now: Now,
+        outcome: Parcel,
+        out: &mut CommandSink,
+    ) -> Result<(), SessionError> {
+        self.kept.jobs.handle_outcome(outcome, out);
+        Ok(())
     }
 
     fn poll_transmit(&mut self, out: &mut ChunkSink, budget: usize) -> TransmitStatus {

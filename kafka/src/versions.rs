@@ -48,6 +48,10 @@ pub enum ApiKey {
     DescribeLogDirs = 35,
     SaslAuthenticate = 36,
     CreatePartitions = 37,
+    CreateDelegationToken = 38,
+    RenewDelegationToken = 39,
+    ExpireDelegationToken = 40,
+    DescribeDelegationToken = 41,
     DeleteGroups = 42,
     ElectLeaders = 43,
     IncrementalAlterConfigs = 44,
@@ -227,8 +231,16 @@ pub const TABLE: &[Api] = &[
         .note("there is one directory; any other is LOG_DIR_NOT_FOUND"),
     api(ApiKey::DescribeLogDirs, "DescribeLogDirs", (1, 5), Some(2), BULK),
     api(ApiKey::SaslAuthenticate, "SaslAuthenticate", (0, 2), Some(2), SMALL)
-        .note("a login holds as long as its connection"),
+        .note("logins are renewed on a live connection (KIP-368)"),
     api(ApiKey::CreatePartitions, "CreatePartitions", (0, 3), Some(2), SMALL),
+    api(ApiKey::CreateDelegationToken, "CreateDelegationToken", (1, 3), Some(2), SMALL)
+        .note("makes an access token; renewers of type `Role` limit it, others get no rights"),
+    api(ApiKey::RenewDelegationToken, "RenewDelegationToken", (1, 2), Some(2), SMALL)
+        .note("a token holds for its whole lifetime at once; this only tells its end"),
+    api(ApiKey::ExpireDelegationToken, "ExpireDelegationToken", (1, 2), Some(2), SMALL)
+        .note("ends a token at once; a period that would only shorten it is refused"),
+    api(ApiKey::DescribeDelegationToken, "DescribeDelegationToken", (1, 3), Some(2), SMALL)
+        .note("the secret is not stored, so `hmac` holds only the id"),
     api(ApiKey::DeleteGroups, "DeleteGroups", (0, 3), Some(2), SMALL),
     api(ApiKey::ElectLeaders, "ElectLeaders", (0, 2), Some(2), BULK)
         .note("a partition has one replica, which leads it"),
@@ -322,7 +334,7 @@ const PAGE_TAIL: &str = "
 - Two-phase commit of transactions (KIP-939).
 - Replication: a topic has one replica, on this broker.
 - Share groups (KIP-932) and streams groups (KIP-1071).
-- ACLs: whoever logs in may do everything. SASL mechanisms GSSAPI and OAUTHBEARER, and delegation tokens.
+- ACLs: whoever logs in may do everything. SASL mechanism GSSAPI.
 - Message formats v0 and v1 (removed in Kafka 4.0 as well).
 - Fetch from a follower (KIP-392): `preferred_read_replica` is always -1.
 

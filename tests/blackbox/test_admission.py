@@ -91,10 +91,12 @@ def test_kafka_python_logs_in_and_works(certificates, guarded):
 
 
 @pytest.mark.parametrize("mechanism", MECHANISMS)
-def test_a_wrong_password_and_an_unknown_user_look_the_same(certificates, guarded, mechanism):
-    for user in ["admin", "nobody"]:
-        told = refusal(access(certificates, guarded, mechanism, user, "guess"))
-        assert "wrong user or password" in told, told
+def test_a_wrong_password_and_an_unknown_user_look_the_same(certificates, tmp_path, mechanism):
+    # The guesses would slow admin's logins down on a broker that other tests use.
+    with Broker(tmp_path / "data", flags=["--tls-certificate", str(certificates / "broker.pem"), "--login"]) as broker:
+        for user in ["admin", "nobody"]:
+            told = refusal(access(certificates, broker, mechanism, user, "guess"))
+            assert "wrong user or password" in told, told
 
 
 def test_whoever_does_not_log_in_or_speaks_no_tls_learns_why(certificates, guarded):

@@ -92,6 +92,15 @@ impl Step {
             MetadataCommand::AlterConfigs(changes) => self.each(changes, Self::alter),
             MetadataCommand::AllocateProducerIds(_) => self.allocate_producer_ids(),
             MetadataCommand::AlterQuotas(settings) => self.each(settings, Self::alter_quotas),
+            MetadataCommand::CreateToken(token) => {
+                self.changes.push(Change::UsersChanged);
+                MetadataResult::Each(vec![self.image.create_token(token)])
+            }
+            MetadataCommand::RevokeToken(id) => {
+                self.changes.push(Change::UsersChanged);
+                self.image.tokens.remove(id);
+                MetadataResult::Each(vec![Ok(())])
+            }
             MetadataCommand::AlterUsers(changes) => {
                 self.changes.push(Change::UsersChanged);
                 self.each(changes, |step, change| step.image.alter_user(change))

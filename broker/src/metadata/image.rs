@@ -54,6 +54,8 @@ pub struct Image {
     /// Subscriptions to the metrics of clients.
     pub(super) client_metrics: RedBlackTreeMapSync<String, ConfigMap>,
     pub(super) users: RedBlackTreeMapSync<String, User>,
+    pub(super) tokens: super::tokens::Tokens,
+    pub(super) decoys: super::decoys::Decoys,
     pub(super) producer_id_next: u64,
     pub(super) quotas: QuotaTable,
     pub(super) partitions: u64,

@@ -28,6 +28,12 @@ pub struct User {
 }
 
 impl User {
+    /// Its verifiers, the strongest first.
+    pub fn verifiers(&self) -> impl Iterator<Item = (Hash, &Verifier)> {
+        let hashes = [Hash::Sha512, Hash::Sha256].into_iter();
+        hashes.filter_map(|hash| Some((hash, self.verifier(hash)?)))
+    }
+
     /// What checks a proof with this hash.
     #[must_use]
     pub const fn verifier(&self, hash: Hash) -> Option<&Verifier> {
@@ -49,11 +55,11 @@ pub struct UserChange {
     pub verifier: Option<Verifier>,
 }
 
-/// The hash of a mechanism; PLAIN has none of its own.
+/// The hash of a mechanism; only SCRAM has one.
 #[must_use]
 pub const fn hash_of(mechanism: Mechanism) -> Option<Hash> {
     match mechanism {
-        Mechanism::Plain => None,
+        Mechanism::Plain | Mechanism::OAuthBearer => None,
         Mechanism::ScramSha256 => Some(Hash::Sha256),
         Mechanism::ScramSha512 => Some(Hash::Sha512),
     }
@@ -66,7 +72,7 @@ pub const fn hash_of(mechanism: Mechanism) -> Option<Hash> {
 pub fn plan_user(image: &Image, wanted: &CredentialChange) -> Result<UserChange, MetadataError> {
     let unacceptable = |what: &str| Err(MetadataError::UnacceptableCredential(what.to_owned()));
     let Some(hash) = hash_of(wanted.mechanism) else {
-        return unacceptable("PLAIN uses the password of SCRAM");
+        return unacceptable("only SCRAM has credentials; PLAIN uses them too");
     };
     if wanted.user.is_empty() || wanted.user.len() > USER_BYTES_MAX {
         return unacceptable("a name has 1 to 255 bytes");
@@ -82,6 +88,11 @@ pub fn plan_user(image: &Image, wanted: &CredentialChange) -> Result<UserChange,
             verifier: None,
         });
     };
+    if api::token::id_of(wanted.user.as_bytes()) == Some(&wanted.user) {
+        return unacceptable(
+            "names of 16 characters that begin with `rmqt` are ids of access tokens",
+        );
+    }
     if !(ITERATIONS_MIN..=ITERATIONS_MAX).contains(&credential.iterations) {
         return unacceptable("iterations are 4096 to 16384");
     }
@@ -150,12 +161,20 @@ impl Image {
             return Err(MetadataError::LimitReached(what));
         }
         let mut user = known.cloned().unwrap_or_default();
+        if let Some(old) = user.verifier(change.hash) {
+            self.decoys.forget(change.hash, old);
+        }
+        if let Some(new) = &change.verifier {
+            self.decoys.learn(change.hash, new);
+        }
         match change.hash {
             Hash::Sha256 => user.sha256.clone_from(&change.verifier),
             Hash::Sha512 => user.sha512.clone_from(&change.verifier),
         }
         if user == User::default() {
             self.users.remove_mut(&change.user);
+            // A later user of the same name must not inherit them.
+            self.tokens.remove_of(&change.user, |_| true);
         } else {
             self.users.insert_mut(change.user.clone(), user);
         }

@@ -1,40 +1,46 @@
-//! Logins and users.
+//! Logins, users and access tokens.
 //!
-//! Owns: the steps of every mechanism, against the users of the image.
-//! Never: keeps a login between two steps: whoever logs in brings it back, sealed.
-//! Invariants: an unknown user is challenged like any other; what takes long is a job.
+//! Owns: the way of their commands to `login` and to the metadata log.
+//! Never: judges a proof; `login` does.
+//! Invariants: a token is shown only after it is committed.
 //! Source: security.md section 5; kafka.md 4.11.
 
-use api::login::{CredentialChange, LoginStep};
-use api::session::{Job, Parcel};
+use api::login::CredentialChange;
+use api::token::TokenError;
 use api::{LoginCommand, LoginReply, Origin};
-use bytes::Bytes;
-use crypto::scram::{Challenge, Hash, Hello, Verifier};
 use model::time::Now;
 
 use super::Shard;
 use super::proposals::Pending;
+use crate::login::Scene;
 use crate::metadata::MetadataCommand;
-use crate::metadata::users::{hash_of, plan_user};
-
-/// Bytes of a token of PLAIN.
-const PLAIN_BYTES_MAX: usize = 4_096;
+use crate::metadata::users::plan_user;
 
 impl Shard {
     pub(super) fn handle_login_command(&mut self, now: Now, origin: Origin, command: LoginCommand) {
         match command {
-            LoginCommand::Token {
-                mechanism,
-                exchange,
-                token,
-            } => {
-                let step = match (hash_of(mechanism), exchange) {
-                    (None, _) => self.check_password(&token),
-                    (Some(hash), None) => self.challenge(hash, &token),
-                    (Some(_), Some(exchange)) => finish(exchange, &token),
+            LoginCommand::Step { address, input } => {
+                let scene = Scene {
+                    now,
+                    address,
+                    image: &self.image,
+                    meters: &self.meters,
                 };
-                let step = step.unwrap_or(LoginStep::Refused);
+                let step = self.logins.step(scene, input);
                 self.reply(origin, LoginReply::Step(step));
+            }
+            LoginCommand::Tokens { request, asker } => {
+                let plan = |asker| {
+                    self.logins
+                        .plan_tokens(now.wall, &self.image, &asker, *request)
+                };
+                match asker.ok_or(TokenError::WrongLogin).and_then(plan) {
+                    Ok((reply, Some(change))) => {
+                        self.propose(now, change, Pending::Token(origin, reply));
+                    }
+                    Ok((reply, None)) => self.reply(origin, LoginReply::Tokens(Ok(reply))),
+                    Err(error) => self.reply(origin, LoginReply::Tokens(Err(error))),
+                }
             }
             LoginCommand::Users(names) => {
                 let users = self.image.user_views(names.as_deref());
@@ -61,68 +67,4 @@ impl Shard {
         let pending = Pending::Users(origin, answer);
         self.propose(now, MetadataCommand::AlterUsers(accepted), pending);
     }
-
-    fn challenge(&mut self, hash: Hash, token: &[u8]) -> Option<LoginStep> {
-        let hello = Hello::read(token).ok()?;
-        let known = self.image.user(&hello.user);
-        let known = known.and_then(|user| user.verifier(hash)).cloned();
-        let verifier = known.unwrap_or_else(|| self.nobody(hash, &hello.user));
-        let challenge = Challenge::new(hash, hello, verifier, &self.secrets.draw());
-        Some(LoginStep::Challenge {
-            token: Bytes::copy_from_slice(challenge.message()),
-            exchange: Parcel::new(challenge),
-        })
-    }
-
-    /// What a name without a user is challenged with: the same on every core and after every start.
-    fn nobody(&self, hash: Hash, name: &str) -> Verifier {
-        let first = self.image.users().next();
-        let first = first.and_then(|(_, user)| user.sha512.as_ref().or(user.sha256.as_ref()));
-        let secret = first.map_or(&[][..], |verifier| &verifier.server_key);
-        let nobody = Verifier::of_nobody(hash, secret, name);
-        Verifier {
-            iterations: first.map_or(nobody.iterations, |verifier| verifier.iterations),
-            ..nobody
-        }
-    }
-
-    /// `\0user\0password`, perhaps with the user before it as well.
-    fn check_password(&self, token: &[u8]) -> Option<LoginStep> {
-        if token.len() > PLAIN_BYTES_MAX {
-            return None;
-        }
-        let mut parts = token.splitn(3, |byte| *byte == 0);
-        let (actor, user, password) = (parts.next()?, parts.next()?, parts.next()?);
-        if user.is_empty() || !(actor.is_empty() || actor == user) {
-            return None;
-        }
-        let user = std::str::from_utf8(user).ok()?.to_owned();
-        let password = password.to_vec();
-        let known = self.image.user(&user);
-        let known = known.and_then(|user| {
-            let strong = user.sha512.clone().map(|verifier| (Hash::Sha512, verifier));
-            strong.or_else(|| user.sha256.clone().map(|verifier| (Hash::Sha256, verifier)))
-        });
-        // Nobody learns by the time it takes whether there is such a user.
-        let (hash, verifier) =
-            known.unwrap_or_else(|| (Hash::Sha512, self.nobody(Hash::Sha512, &user)));
-        Some(LoginStep::Work(Job::new(move || {
-            match verifier.accepts(hash, &password) {
-                true => LoginStep::Welcome {
-                    token: Bytes::new(),
-                    user,
-                },
-                false => LoginStep::Refused,
-            }
-        })))
-    }
-}
-
-fn finish(exchange: Parcel, token: &[u8]) -> Option<LoginStep> {
-    let challenge: Challenge = exchange.take()?;
-    let (answer, user) = challenge.finish(token).ok()?;
-    Some(LoginStep::Welcome {
-        token: answer.into(),
-        user,
-    })
 }

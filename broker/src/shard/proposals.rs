@@ -11,6 +11,7 @@ use std::time::Duration;
 use api::cluster::QuorumView;
 use api::error::MetadataError;
 use api::metadata::{NewTopic, TopicFilter, TopicKey};
+use api::token::TokenReply;
 use api::topic::DeletedTopic;
 use api::{ClusterReply, ConfigReply, LoginReply, Origin, QuotaReply, TopicReply};
 use model::ids::TopicId;
@@ -46,6 +47,8 @@ pub(super) enum Pending {
     Users(Origin, Vec<Planned<()>>),
     /// Somebody looks for the coordinator of a transaction.
     TransactionsTopic(Origin),
+    /// With the answer that is given once the change is committed.
+    Token(Origin, TokenReply),
     /// Somebody asks who votes on metadata.
     Quorum(Origin),
     /// The shard itself wants a block.
@@ -143,7 +146,7 @@ impl Shard {
     fn answer_failed(&mut self, pending: Pending, error: &MetadataError) {
         let count = match &pending {
             Pending::AutoCreate(..) | Pending::TransactionsTopic(_) | Pending::ProducerIds => 0,
-            Pending::Quorum(_) => 1,
+            Pending::Quorum(_) | Pending::Token(..) => 1,
             Pending::Create(_, topics) => topics.len(),
             Pending::Delete(_, topics) => topics.len(),
             Pending::Partitions(_, topics) => topics.len(),
@@ -205,6 +208,10 @@ impl Shard {
                 let answer = answer.collect();
                 self.reply(origin, ConfigReply::Altered(answer));
             }
+            Pending::Token(origin, reply) => {
+                let answer = outcome().map(|()| reply).map_err(Into::into);
+                self.reply(origin, LoginReply::Tokens(answer));
+            }
             Pending::Quorum(origin) => {
                 let error = outcome().err().unwrap_or(MetadataError::TimedOut);
                 self.reply(origin, ClusterReply::Quorum(Err(error)));
@@ -217,10 +224,8 @@ impl Shard {
                 self.reply(origin, QuotaReply::Altered(answer));
             }
             Pending::Users(origin, changes) => {
-                let answer = changes.into_iter();
-                let answer = answer.map(|planned| planned.and_then(|()| outcome()));
-                let answer = answer.collect();
-                self.reply(origin, LoginReply::Altered(answer));
+                let answer = changes.into_iter().map(|one| one.and_then(|()| outcome()));
+                self.reply(origin, LoginReply::Altered(answer.collect()));
             }
             // Ids that are exhausted are refused as an element; whoever waits must learn of it.
             Pending::ProducerIds => {

@@ -71,7 +71,7 @@ fn only_the_right_password_opens() {
 
 #[test]
 fn nobody_has_a_challenge_and_no_password() {
-    let nobody = |name| Verifier::of_nobody(Hash::Sha512, b"secret", name);
+    let nobody = |name| Verifier::of_nobody(Hash::Sha512, b"secret", name, Shape::OWN);
     assert_eq!(nobody("a"), nobody("a"), "asking twice tells nothing");
     assert_ne!(nobody("a").salt, nobody("b").salt);
     assert!(!nobody("a").accepts(Hash::Sha512, b""));
@@ -100,6 +100,59 @@ fn a_nonce_that_only_ends_or_begins_right_is_refused() {
         let (challenge, _) = example();
         assert!(challenge.finish(wrong.as_bytes()).is_err(), "{wrong}");
     }
+}
+
+/// Logs in with a proof that is right for a final message with this nonce, so that only the nonce decides.
+fn finish_with_nonce(nonce: &str) -> Result<(Vec<u8>, String), ScramError> {
+    let (challenge, client) = example();
+    let hash = Hash::Sha256;
+    let salted = hash.salted(b"pencil", &decode(SALT).unwrap(), 4_096);
+    let said = format!("{},{},c=biws,r={nonce}", client.bare, challenge.sent);
+    let signature = hash.sign(&challenge.verifier.stored_key, said.as_bytes());
+    let key = hash.sign(&salted, b"Client Key");
+    let proof: Vec<u8> = key.iter().zip(signature).map(|(a, b)| a ^ b).collect();
+    challenge.finish(format!("c=biws,r={nonce},p={}", encode(&proof)).as_bytes())
+}
+
+/// Kafka's CVE-2024-56128, whose first fix compared the end only; Redpanda #3015.
+#[test]
+fn the_nonce_of_the_final_message_is_compared_whole() {
+    let whole = format!("{CLIENT_NONCE}{SERVER_NONCE}");
+    assert!(finish_with_nonce(&whole).is_ok());
+    let other = format!("{}{whole}", "x".repeat(CLIENT_NONCE.len()));
+    for wrong in [
+        "",
+        "foo",
+        CLIENT_NONCE,
+        SERVER_NONCE,
+        &other,
+        &format!("{whole}x"),
+    ] {
+        assert_eq!(
+            finish_with_nonce(wrong),
+            Err(ScramError::Refused),
+            "{wrong}"
+        );
+    }
+}
+
+/// kcat #462, librdkafka #4895.
+#[test]
+fn old_librdkafka_may_send_its_own_nonce_twice() {
+    let nonce = |times| format!("{}{SERVER_NONCE}", CLIENT_NONCE.repeat(times));
+    assert!(finish_with_nonce(&nonce(2)).is_ok());
+    assert!(finish_with_nonce(&nonce(3)).is_err());
+}
+
+/// Its arithmetic is SHA-1, which Kafka does not offer. Its messages have the same grammar.
+#[test]
+fn the_first_message_of_rfc_5802_is_read() {
+    let hello = Hello::read(b"n,,n=user,r=fyko+d2lbbFgONRv9qkxdawL").unwrap();
+    assert_eq!(
+        (&*hello.user, &*hello.nonce),
+        ("user", "fyko+d2lbbFgONRv9qkxdawL")
+    );
+    assert_eq!(encode(hello.binding.as_bytes()), "biws");
 }
 
 #[test]

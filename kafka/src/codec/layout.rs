@@ -113,6 +113,9 @@ pub(super) const fn of(key: ApiKey) -> &'static [Field] {
         ApiKey::DescribeTopicPartitions => DESCRIBE_TOPIC_PARTITIONS,
         ApiKey::SaslHandshake => SASL_HANDSHAKE,
         ApiKey::SaslAuthenticate => SASL_AUTHENTICATE,
+        ApiKey::CreateDelegationToken => CREATE_DELEGATION_TOKEN,
+        ApiKey::RenewDelegationToken | ApiKey::ExpireDelegationToken => CHANGE_DELEGATION_TOKEN,
+        ApiKey::DescribeDelegationToken => DESCRIBE_DELEGATION_TOKEN,
         ApiKey::DescribeUserScramCredentials => DESCRIBE_USER_SCRAM_CREDENTIALS,
         ApiKey::AlterUserScramCredentials => ALTER_USER_SCRAM_CREDENTIALS,
     }
@@ -310,6 +313,25 @@ const DESCRIBE_USER_SCRAM_CREDENTIALS: &[Field] = &[
         always(Text), // name
     ])), // users
 ];
+
+const PRINCIPALS: Kind = Structs(&[
+    always(Text), // principal_type
+    always(Text), // principal_name
+]);
+
+const CREATE_DELEGATION_TOKEN: &[Field] = &[
+    since(3, Text),     // owner_principal_type
+    since(3, Text),     // owner_principal_name
+    always(PRINCIPALS), // renewers
+    always(INT64),      // max_lifetime_ms
+];
+
+const CHANGE_DELEGATION_TOKEN: &[Field] = &[
+    always(Blob),  // hmac
+    always(INT64), // period in ms
+];
+
+const DESCRIBE_DELEGATION_TOKEN: &[Field] = &[always(PRINCIPALS)];
 
 const ALTER_USER_SCRAM_CREDENTIALS: &[Field] = &[
     always(Structs(&[

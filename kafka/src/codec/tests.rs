@@ -684,6 +684,10 @@ fn the_generated_codec_covers_every_served_version() {
         DescribeTopicPartitionsRequest,
         SaslHandshakeRequest,
         SaslAuthenticateRequest,
+        CreateDelegationTokenRequest,
+        RenewDelegationTokenRequest,
+        ExpireDelegationTokenRequest,
+        DescribeDelegationTokenRequest,
         DescribeUserScramCredentialsRequest,
         AlterUserScramCredentialsRequest,
     ];

@@ -64,7 +64,11 @@ fn place(frame: &[u8], api: &Api, version: i16) -> Option<usize> {
     let body = header + usize::from(api.has_tagged_response_header(version));
     match api.key {
         // Behind everything but the number of tagged fields, of which there are none.
-        ApiKey::Produce => frame
+        ApiKey::Produce
+        | ApiKey::CreateDelegationToken
+        | ApiKey::RenewDelegationToken
+        | ApiKey::ExpireDelegationToken
+        | ApiKey::DescribeDelegationToken => frame
             .len()
             .checked_sub(BYTES + usize::from(api.is_flexible(version))),
         ApiKey::ApiVersions if version >= 1 => behind_versions(frame, body, api, version),

@@ -1,4 +1,4 @@
-//! `SaslHandshake` (17) and `SaslAuthenticate` (36) where nobody logs in, or is logged in already.
+//! `SaslHandshake` (17) and `SaslAuthenticate` (36) on a listener without SASL.
 //!
 //! Owns: the refusal of both.
 //! Never: logs anybody in; `login` does, before this protocol hears a word.
@@ -27,9 +27,7 @@ pub(super) fn authenticate(call: &mut Call<'_>, request: Request) -> Result<Step
     let _: SaslAuthenticateRequest = call.decode(request)?;
     let refused = build!(SaslAuthenticateResponse {
         error_code: Code::IllegalSaslState.to_wire(),
-        error_message: Some(StrBytes::from(
-            "there is nothing to log in to, or it is done"
-        )),
+        error_message: Some(StrBytes::from("this listener has no logins with SASL")),
     });
     call.respond(&refused).map(Step::Done)
 }

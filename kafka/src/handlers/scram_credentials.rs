@@ -28,7 +28,7 @@ use crate::gather::{self, Call, Step};
 
 const fn to_wire(mechanism: Mechanism) -> i8 {
     match mechanism {
-        Mechanism::Plain => 0,
+        Mechanism::Plain | Mechanism::OAuthBearer => 0,
         Mechanism::ScramSha256 => 1,
         Mechanism::ScramSha512 => 2,
     }
@@ -36,7 +36,7 @@ const fn to_wire(mechanism: Mechanism) -> i8 {
 
 fn mechanism(number: i8) -> Option<Mechanism> {
     let mut all = Mechanism::ALL.into_iter();
-    all.find(|one| *one != Mechanism::Plain && to_wire(*one) == number)
+    all.find(|one| number != 0 && to_wire(*one) == number)
 }
 
 pub(super) fn describe(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {

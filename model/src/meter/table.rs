@@ -115,6 +115,12 @@ crate::meters! {
         refused: Counter = "rapidmq_appends_refused_total" Count ["core"],
         /// Bytes of records that clients fetched.
         fetched: Counter = "rapidmq_fetched_bytes_total" Bytes ["core"],
+        /// Logins and renewals that succeeded.
+        logins: ByName<Counter> = "rapidmq_logins_total" Count ["mechanism"],
+        /// Logins that were refused because the password or token was wrong.
+        logins_failed: ByName<Counter> = "rapidmq_logins_failed_total" Count ["mechanism"],
+        /// Logins that were turned away unchecked, after too many wrong guesses.
+        logins_throttled: ByName<Counter> = "rapidmq_logins_throttled_total" Count ["mechanism"],
     }
 }
 

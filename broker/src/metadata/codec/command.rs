@@ -12,7 +12,7 @@ use model::wire::{DecodeError, Reader, RecordKind, Writer};
 
 use super::super::configs::check::VALUE_BYTES_MAX;
 use super::super::{MetadataCommand, TopicSpec};
-use super::users::{put_user_change, take_user_change};
+use super::users::{put_token, put_user_change, take_name, take_token, take_user_change};
 use super::{
     COMMAND_BYTES_MAX, NAME_BYTES_MAX, put_brokers, put_configs, put_list, put_topic_id, quotas,
     take_brokers, take_configs, take_list, take_topic_id,
@@ -40,6 +40,14 @@ const ALTER_CONFIGS: RecordKind = RecordKind {
 };
 const ALLOCATE_PRODUCER_IDS: RecordKind = RecordKind {
     kind: 6,
+    version: 1,
+};
+const CREATE_TOKEN: RecordKind = RecordKind {
+    kind: 24,
+    version: 1,
+};
+const REVOKE_TOKEN: RecordKind = RecordKind {
+    kind: 25,
     version: 1,
 };
 const ALTER_USERS: RecordKind = RecordKind {
@@ -95,6 +103,8 @@ pub fn decode_command(bytes: &[u8]) -> Result<Option<MetadataCommand>, DecodeErr
         ALTER_CONFIGS => MetadataCommand::AlterConfigs(take_list(body, 6, take_change)?),
         ALLOCATE_PRODUCER_IDS => MetadataCommand::AllocateProducerIds(BrokerId::new(body.u32()?)),
         ALTER_QUOTAS => MetadataCommand::AlterQuotas(take_list(body, 7, quotas::take)?),
+        CREATE_TOKEN => MetadataCommand::CreateToken(Box::new(take_token(body)?)),
+        REVOKE_TOKEN => MetadataCommand::RevokeToken(take_name(body)?),
         ALTER_USERS => MetadataCommand::AlterUsers(take_list(body, 7, take_user_change)?),
         RecordKind { .. } => return record.skip().map(|()| None),
     };
@@ -139,6 +149,12 @@ fn put_command(out: &mut Writer, command: &MetadataCommand) {
         MetadataCommand::AlterQuotas(settings) => {
             out.record(ALTER_QUOTAS, |out| put_list(out, settings, quotas::put));
         }
+        MetadataCommand::CreateToken(token) => {
+            out.record(CREATE_TOKEN, |out| put_token(out, token))
+        }
+        MetadataCommand::RevokeToken(id) => out.record(REVOKE_TOKEN, |out| {
+            out.text(id);
+        }),
         MetadataCommand::AlterUsers(changes) => {
             out.record(ALTER_USERS, |out| put_list(out, changes, put_user_change));
         }

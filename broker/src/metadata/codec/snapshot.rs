@@ -19,7 +19,7 @@ use super::super::apply::{
 };
 use super::super::image::{BrokerState, TOMBSTONES_MAX};
 use super::super::{Image, PartitionState, TopicState, names};
-use super::users::{put_user, take_user};
+use super::users::{put_token, put_user, take_token, take_user};
 use super::{
     NAME_BYTES_MAX, put_brokers, put_configs, put_list, put_topic_id, quotas, take_brokers,
     take_configs, take_list, take_topic_id,
@@ -47,6 +47,14 @@ const TOMBSTONES: RecordKind = RecordKind {
 };
 const END: RecordKind = RecordKind {
     kind: 69,
+    version: 1,
+};
+const TOKEN: RecordKind = RecordKind {
+    kind: 88,
+    version: 1,
+};
+const DECOY_SECRET: RecordKind = RecordKind {
+    kind: 89,
     version: 1,
 };
 const USER: RecordKind = RecordKind {
@@ -112,14 +120,31 @@ pub fn encode_image(image: &Image) -> Bytes {
         out.record(QUOTAS, |out| quotas::put(out, &setting));
         records += 1;
     }
-    for (name, user) in &image.users {
-        out.record(USER, |out| put_user(out, name, user));
-        records += 1;
-    }
+    records += put_logins(&mut out, image);
     out.record(END, |out| {
         out.u64(records);
     });
     out.into_bytes()
+}
+
+/// Writes users before their tokens; returns the number of records.
+fn put_logins(out: &mut Writer, image: &Image) -> u64 {
+    let mut records = 0;
+    if let Some(secret) = &image.decoys.secret {
+        out.optional_record(DECOY_SECRET, |out| {
+            out.raw(secret);
+        });
+        records += 1;
+    }
+    for (name, user) in &image.users {
+        out.record(USER, |out| put_user(out, name, user));
+        records += 1;
+    }
+    for token in image.tokens() {
+        out.record(TOKEN, |out| put_token(out, token));
+        records += 1;
+    }
+    records
 }
 
 /// Decodes an image.
@@ -154,6 +179,10 @@ pub fn decode_image(bytes: &[u8]) -> Result<Image, DecodeError> {
             TOPIC => take_topic(&mut record.body, &mut image)?,
             TOMBSTONES => take_tombstones(&mut record.body, &mut image)?,
             QUOTAS => take_quotas(&mut record.body, &mut image)?,
+            DECOY_SECRET => image.decoys.secret = Some(record.body.array()?),
+            TOKEN => image
+                .put_token(take_token(&mut record.body)?)
+                .map_err(|_| illegal("token", records))?,
             USER => take_user(&mut record.body, &mut image)?,
             RecordKind { .. } => {
                 record.skip()?;

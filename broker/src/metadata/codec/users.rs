@@ -1,15 +1,18 @@
-//! Bytes of users and of their changes.
+//! Bytes of users, their changes and their tokens.
 //!
 //! Owns: verifiers on disk.
 //! Never: trusts a length.
 //! Invariants: what is written reads back the same.
 //! Source: docs/format.md; security.md section 3.
 
+use api::token::TokenView;
 use crypto::scram::{Hash, Verifier};
 use model::wire::{DecodeError, Reader, Writer};
 
 use super::super::Image;
+use super::super::tokens::Token;
 use super::super::users::{SECRET_BYTES_MAX, USER_BYTES_MAX, USERS_MAX, User, UserChange};
+use super::{put_list, take_list};
 
 fn put_verifier(out: &mut Writer, verifier: Option<&Verifier>) {
     out.flag(verifier.is_some());
@@ -70,12 +73,19 @@ pub(super) fn put_user(out: &mut Writer, name: &str, user: &User) {
     put_verifier(out, user.sha512.as_ref());
 }
 
-pub(super) fn take_user(from: &mut Reader<'_>, image: &mut Image) -> Result<(), DecodeError> {
-    let name = from.text(USER_BYTES_MAX)?.to_owned();
-    let user = User {
+pub(super) fn take_name(from: &mut Reader<'_>) -> Result<String, DecodeError> {
+    from.text(USER_BYTES_MAX).map(str::to_owned)
+}
+
+fn take_verifiers(from: &mut Reader<'_>) -> Result<User, DecodeError> {
+    Ok(User {
         sha256: take_verifier(from)?,
         sha512: take_verifier(from)?,
-    };
+    })
+}
+
+pub(super) fn take_user(from: &mut Reader<'_>, image: &mut Image) -> Result<(), DecodeError> {
+    let (name, user) = (take_name(from)?, take_verifiers(from)?);
     let is_known = image.users.contains_key(&name);
     if is_known || user == User::default() || image.users.size() >= USERS_MAX {
         return Err(DecodeError::Illegal {
@@ -83,6 +93,31 @@ pub(super) fn take_user(from: &mut Reader<'_>, image: &mut Image) -> Result<(), 
             value: name.len() as u64,
         });
     }
+    for (hash, verifier) in user.verifiers() {
+        image.decoys.learn(hash, verifier);
+    }
     image.users.insert_mut(name, user);
     Ok(())
+}
+
+pub(super) fn put_token(out: &mut Writer, Token { view, verifiers }: &Token) {
+    put_user(out, &view.id, verifiers);
+    out.text(&view.user).text(&view.creator);
+    put_list(out, &view.roles, |out, role| {
+        out.text(role);
+    });
+    out.i64(view.created_ms).i64(view.expires_ms);
+}
+
+pub(super) fn take_token(from: &mut Reader<'_>) -> Result<Token, DecodeError> {
+    let (id, verifiers) = (take_name(from)?, take_verifiers(from)?);
+    let view = TokenView {
+        id,
+        user: take_name(from)?,
+        creator: take_name(from)?,
+        roles: take_list(from, 4, take_name)?,
+        created_ms: from.i64()?,
+        expires_ms: from.i64()?,
+    };
+    Ok(Token { view, verifiers })
 }

@@ -45,7 +45,8 @@ fn the_time_is_found_in_every_response_that_has_one() {
         let key = OracleKey::try_from(api.key.to_wire()).expect("known");
         for version in api.min..=api.max.min(key.valid_versions().max) {
             let mut frame = frame(api, version);
-            if api.key == ApiKey::Produce && api.is_flexible(version) {
+            let is_last = api.key == ApiKey::Produce || api.name.ends_with("DelegationToken");
+            if is_last && api.is_flexible(version) {
                 // Ours have no tagged fields, where the filling has one.
                 let (name, length) = (api.name, frame.len());
                 frame.truncate(length - 4);

@@ -163,6 +163,10 @@ fn readers(key: ApiKey) -> Option<(Strict, Lenient)> {
         DescribeTopicPartitions => DescribeTopicPartitionsRequest,
         SaslHandshake => SaslHandshakeRequest,
         SaslAuthenticate => SaslAuthenticateRequest,
+        CreateDelegationToken => CreateDelegationTokenRequest,
+        RenewDelegationToken => RenewDelegationTokenRequest,
+        ExpireDelegationToken => ExpireDelegationTokenRequest,
+        DescribeDelegationToken => DescribeDelegationTokenRequest,
         DescribeUserScramCredentials => DescribeUserScramCredentialsRequest,
         AlterUserScramCredentials => AlterUserScramCredentialsRequest,
     )

@@ -1,0 +1,522 @@
+//! Judges logins.
+//!
+//! Owns: the steps of every mechanism, the budget of guesses, the cache of recent successes.
+//! Never: keeps a login between two steps: the front end brings it back in a parcel.
+//! Invariants: an unknown name takes the same steps as a known one; long checks are jobs (V4); the last step goes by the
+//! newest image, so a credential that was changed meanwhile opens nothing.
+//! Source: security.md section 5; kafka.md 4.11; ADR-0025.
+
+mod budget;
+mod evidence;
+mod recent;
+#[cfg(test)]
+mod tests;
+pub mod tokens;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::Secret;
+use api::access::{Principal, Proof};
+use api::audit::{AuditEvent, AuditResult};
+use api::login::{LoginInput, LoginStep, Mechanism};
+use api::session::{Job, Parcel};
+use crypto::jwt::{Identity, JwtError};
+use crypto::scram::{Challenge, Hash, Hello, Verifier};
+use crypto::{Fingerprint, Fingerprints, Stream};
+use model::meter::table::ShardMeters;
+use model::meter::{ByName, Counter};
+use model::time::{Instant, Now};
+
+use self::budget::{Budget, Charge, Guesser};
+use self::evidence::Evidence;
+use self::recent::Recent;
+use crate::metadata::users::hash_of;
+use crate::metadata::{Image, User};
+
+/// Time from the check of a proof to its refusal. Kafka's `connection.failed.authentication.delay.ms`.
+const REFUSAL_DELAY: Duration = Duration::from_millis(100);
+/// How long a proof waits for its turn: half of the time that a connection has to log in.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+/// A waiting proof asks again after this time, because a right password before it ends the pause early.
+const WAIT_STEP: Duration = Duration::from_millis(100);
+/// How long a success is remembered, so that a storm of reconnects costs microseconds each.
+const CACHE_LIFETIME: Duration = Duration::from_secs(10 * 60);
+/// spec: RFC 7628 3.2.2
+const INVALID_TOKEN: &str = r#"{"status":"invalid_token"}"#;
+
+/// What the operator sets about logins.
+#[derive(Clone, Debug, Default)]
+pub struct LoginConfig {
+    /// `login.max-session`.
+    pub session_max: Option<Duration>,
+    /// Checks the tokens of the identity provider, if there is one.
+    pub provider: Option<Arc<dyn Provider>>,
+    /// `oauth.name-prefix`: it keeps the provider's names apart from all others.
+    pub name_prefix: String,
+    /// Names that no token of the provider may have, besides those of local users.
+    pub reserved_names: Vec<String>,
+}
+
+/// An identity provider whose keys change while the broker runs.
+pub trait Provider: std::fmt::Debug + Send + Sync {
+    /// A number that changes with the keys. A data core calls this, so it must not wait.
+    fn edition(&self) -> u64;
+
+    /// Checks a token against the keys at hand. Only jobs call this.
+    ///
+    /// # Errors
+    /// The token is not valid at `now_ms`.
+    fn verify(&self, token: &[u8], now_ms: i64) -> Result<Identity, JwtError>;
+}
+
+/// The logins of the networks that belong to one core.
+#[derive(Debug)]
+pub struct Logins {
+    config: LoginConfig,
+    random: Stream,
+    fingerprints: Fingerprints,
+    budget: Budget,
+    cache: Recent<Fingerprint, Proven>,
+    failure: Option<AuditEvent>,
+}
+
+/// The circumstances of one step.
+#[derive(Clone, Copy, Debug)]
+pub struct Scene<'a> {
+    /// Both clocks.
+    pub now: Now,
+    /// The client.
+    pub address: IpAddr,
+    /// Users and tokens.
+    pub image: &'a Image,
+    /// Where logins are counted.
+    pub meters: &'a ShardMeters,
+}
+
+/// One proof on its way to a verdict.
+struct Attempt {
+    mechanism: Mechanism,
+    /// The claimed user or token id.
+    name: String,
+    /// The name that an OAUTHBEARER client wants to act as.
+    actor: Option<String>,
+    /// OAUTHBEARER announces a refusal with a challenge.
+    is_oauth_sasl: bool,
+    /// When it began to wait; later, when its check began.
+    since: Instant,
+}
+
+/// What a check has shown.
+#[derive(Clone)]
+enum Proven {
+    /// The client knows the password of the verifier with this fingerprint.
+    Local(Fingerprint),
+    Foreign(Identity),
+}
+
+/// What a front end keeps between two steps.
+enum Exchange {
+    Challenged(Mechanism, Box<Challenge>),
+    Waiting(Attempt, Evidence),
+    Checked {
+        attempt: Attempt,
+        charge: Charge,
+        key: Fingerprint,
+        result: Result<Proven, Reason>,
+    },
+    Doomed,
+}
+
+/// Why a login failed. Only the audit log is told.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+enum Reason {
+    #[error("malformed message")]
+    Malformed,
+    #[error("wrong user or password")]
+    Wrong,
+    #[error("the token has expired")]
+    Expired,
+    #[error("the token's name belongs to a local user")]
+    Reserved,
+    #[error("the client wants to act as another user")]
+    Actor,
+    #[error("no identity provider is configured")]
+    NoProvider,
+    #[error("too many failed logins")]
+    Throttled,
+    #[error(transparent)]
+    Jwt(JwtError),
+}
+
+type Check = Box<dyn FnOnce() -> Result<Proven, Reason> + Send>;
+
+impl Attempt {
+    fn new(scene: Scene<'_>, mechanism: Mechanism) -> Self {
+        Self {
+            mechanism,
+            name: String::new(),
+            actor: None,
+            is_oauth_sasl: false,
+            since: scene.now.instant,
+        }
+    }
+
+    fn count(&self, counters: &ByName<Counter>) {
+        if let Some(counter) = counters.cell(self.mechanism as usize, self.mechanism.name()) {
+            counter.add(1);
+        }
+    }
+}
+
+impl Logins {
+    /// Nonces, tokens and keys are drawn from `seed`.
+    #[must_use]
+    pub fn new(config: LoginConfig, seed: &[u8; 32]) -> Self {
+        let mut random = Stream::new(seed);
+        Self {
+            config,
+            fingerprints: Fingerprints::new(&random.draw()),
+            random,
+            budget: Budget::new(),
+            cache: Recent::new(CACHE_LIFETIME),
+            failure: None,
+        }
+    }
+
+    /// Takes one step of a login.
+    pub fn step(&mut self, scene: Scene<'_>, input: LoginInput) -> LoginStep {
+        let (mechanism, evidence) = match input {
+            LoginInput::Sasl(mechanism, message) => {
+                return self.begin_sasl(scene, mechanism, message.expose());
+            }
+            LoginInput::Resume(exchange) => return self.resume(scene, exchange, Secret::default()),
+            LoginInput::Answer(exchange, message) => return self.resume(scene, exchange, message),
+            LoginInput::Password(name, password) => {
+                (Mechanism::Plain, Evidence::password(name, password))
+            }
+            LoginInput::Bearer(token) => (Mechanism::OAuthBearer, Evidence::bearer(token)),
+        };
+        self.begin(scene, Attempt::new(scene, mechanism), evidence)
+    }
+
+    /// The failure of the last step, for the audit log.
+    pub fn poll_failure(&mut self) -> Option<AuditEvent> {
+        self.failure.take()
+    }
+
+    fn begin_sasl(&mut self, scene: Scene<'_>, mechanism: Mechanism, message: &[u8]) -> LoginStep {
+        let mut attempt = Attempt::new(scene, mechanism);
+        if mechanism == Mechanism::Plain {
+            return self.begin(scene, attempt, Evidence::of_plain(message));
+        }
+        let Some(hash) = hash_of(mechanism) else {
+            let (evidence, actor) = Evidence::of_oauth(message).unzip();
+            (attempt.actor, attempt.is_oauth_sasl) = (actor.flatten(), evidence.is_some());
+            return self.begin(scene, attempt, evidence);
+        };
+        let Ok(hello) = Hello::read(message) else {
+            return self.refuse(scene, &attempt, Reason::Malformed);
+        };
+        // The decoy is made for every name, so that known ones are not answered faster.
+        let decoy = scene.image.decoy(hash, &hello.user);
+        let known = account(scene.image, &hello.user).and_then(|user| user.verifier(hash));
+        let verifier = known.unwrap_or(&decoy).clone();
+        let challenge = Challenge::new(hash, hello, verifier, &self.random.draw());
+        LoginStep::Challenge {
+            token: Secret::new(challenge.message()),
+            exchange: Parcel::new(Exchange::Challenged(mechanism, Box::new(challenge))),
+        }
+    }
+
+    fn begin(
+        &mut self,
+        scene: Scene<'_>,
+        mut attempt: Attempt,
+        evidence: Option<Evidence>,
+    ) -> LoginStep {
+        let Some(evidence) = evidence else {
+            return self.refuse(scene, &attempt, Reason::Malformed);
+        };
+        evidence.name().clone_into(&mut attempt.name);
+        self.take_turn(scene, attempt, evidence)
+    }
+
+    fn resume(&mut self, scene: Scene<'_>, exchange: Parcel, message: Secret) -> LoginStep {
+        match exchange.take() {
+            Some(Exchange::Challenged(mechanism, challenge)) => {
+                let evidence = Evidence::Scram(challenge, message);
+                self.begin(scene, Attempt::new(scene, mechanism), Some(evidence))
+            }
+            Some(Exchange::Waiting(attempt, evidence)) => self.take_turn(scene, attempt, evidence),
+            Some(Exchange::Checked {
+                attempt,
+                charge,
+                key,
+                result,
+            }) => {
+                if let Ok(proven) = &result {
+                    self.cache.put(scene.now.instant, key, proven.clone());
+                }
+                self.settle(scene, &attempt, &charge, result)
+            }
+            Some(Exchange::Doomed) | None => LoginStep::Refused {
+                delay: REFUSAL_DELAY,
+                retry_after: None,
+            },
+        }
+    }
+
+    /// No proof is looked at during a pause. A right one that passed would tell the guesser all he wants.
+    fn take_turn(
+        &mut self,
+        scene: Scene<'_>,
+        mut attempt: Attempt,
+        evidence: Evidence,
+    ) -> LoginStep {
+        let now = scene.now.instant;
+        // A JWT counts as its own name, so a client with a stale one holds up only itself.
+        let name = match &evidence {
+            Evidence::Jwt(token) => self.fingerprints.of(&[b"jwt", token.expose()]),
+            Evidence::Password(..) | Evidence::Scram(..) => {
+                self.fingerprints.of(&[attempt.name.as_bytes()])
+            }
+        };
+        let guesser = Guesser {
+            address: scene.address.to_canonical(),
+            name,
+        };
+        let pause = self.budget.pause(now, &guesser);
+        if pause.is_zero() {
+            attempt.since = now;
+            return self.check(scene, attempt, guesser, evidence);
+        }
+        if now.since(attempt.since) + pause <= WAIT_MAX {
+            let exchange = Parcel::new(Exchange::Waiting(attempt, evidence));
+            return LoginStep::Wait {
+                pause: pause.min(WAIT_STEP),
+                exchange,
+            };
+        }
+        attempt.count(&scene.meters.logins_throttled);
+        self.note(scene, &attempt, Reason::Throttled);
+        // Kafka clients give up for good after a refusal. One that has not been wrong is only sent away.
+        match self.budget.has_failed(now, &guesser) {
+            true => LoginStep::Refused {
+                delay: REFUSAL_DELAY,
+                retry_after: Some(pause),
+            },
+            false => LoginStep::Unavailable,
+        }
+    }
+
+    fn check(
+        &mut self,
+        scene: Scene<'_>,
+        attempt: Attempt,
+        guesser: Guesser,
+        evidence: Evidence,
+    ) -> LoginStep {
+        let (key, check) = match evidence {
+            Evidence::Scram(challenge, message) => {
+                let proven = Proven::Local(self.stamp(challenge.verifier()));
+                let result = challenge
+                    .finish(message.expose())
+                    .map_err(|_| Reason::Wrong);
+                let result = result.map(|(last, _)| (proven, Secret::new(last)));
+                return self.decide(scene, &attempt, guesser, result);
+            }
+            Evidence::Password(name, password) => self.plan_password(scene.image, &name, password),
+            Evidence::Jwt(token) => {
+                let Some(provider) = self.config.provider.clone() else {
+                    return self.decide(scene, &attempt, guesser, Err(Reason::NoProvider));
+                };
+                let key = self
+                    .fingerprints
+                    .of(&[&provider.edition().to_be_bytes(), &guesser.name]);
+                let now_ms = scene.now.wall.as_millis();
+                let check: Check = Box::new(move || {
+                    provider
+                        .verify(token.expose(), now_ms)
+                        .map(Proven::Foreign)
+                        .map_err(Reason::Jwt)
+                });
+                (key, check)
+            }
+        };
+        if let Some(proven) = self.cache.get(scene.now.instant, &key).cloned() {
+            return self.decide(scene, &attempt, guesser, Ok((proven, Secret::default())));
+        }
+        let charge = self.budget.charge(scene.now.instant, guesser);
+        LoginStep::Work(Job::new(move || Exchange::Checked {
+            attempt,
+            charge,
+            key,
+            result: check(),
+        }))
+    }
+
+    /// The key of a password in the cache, and its long check.
+    fn plan_password(&self, image: &Image, name: &str, password: Secret) -> (Fingerprint, Check) {
+        let decoy = image.decoy(Hash::Sha512, name);
+        let known = account(image, name).and_then(|user| user.verifiers().next());
+        let (hash, verifier) = known.unwrap_or((Hash::Sha512, &decoy));
+        let (stamp, verifier) = (self.stamp(verifier), verifier.clone());
+        let key = self.fingerprints.of(&[&stamp, password.expose()]);
+        let check = move || match verifier.accepts(hash, password.expose()) {
+            true => Ok(Proven::Local(stamp)),
+            false => Err(Reason::Wrong),
+        };
+        (key, Box::new(check))
+    }
+
+    fn stamp(&self, verifier: &Verifier) -> Fingerprint {
+        self.fingerprints.of(&[&verifier.stored_key])
+    }
+
+    /// The verdict on a proof that needed no job. Only a wrong one touches the budget.
+    fn decide(
+        &mut self,
+        scene: Scene<'_>,
+        attempt: &Attempt,
+        guesser: Guesser,
+        result: Result<(Proven, Secret), Reason>,
+    ) -> LoginStep {
+        let welcome = result.and_then(|proof| self.welcome(scene, attempt, guesser, proof));
+        welcome.unwrap_or_else(|reason| {
+            let charge = self.budget.charge(scene.now.instant, guesser);
+            self.settle(scene, attempt, &charge, Err(reason))
+        })
+    }
+
+    /// The verdict on a proof that was charged.
+    fn settle(
+        &mut self,
+        scene: Scene<'_>,
+        attempt: &Attempt,
+        charge: &Charge,
+        result: Result<Proven, Reason>,
+    ) -> LoginStep {
+        let proof = result.map(|proven| (proven, Secret::default()));
+        let step = match proof.and_then(|proof| self.welcome(scene, attempt, charge.guesser, proof))
+        {
+            Ok(welcome) => welcome,
+            Err(Reason::Jwt(JwtError::KeysPending)) => LoginStep::Unavailable,
+            Err(reason) => {
+                self.budget.confirm(scene.now.instant, charge);
+                return self.refuse(scene, attempt, reason);
+            }
+        };
+        self.budget.refund(scene.now.instant, charge);
+        step
+    }
+
+    fn welcome(
+        &mut self,
+        scene: Scene<'_>,
+        attempt: &Attempt,
+        guesser: Guesser,
+        (proven, token): (Proven, Secret),
+    ) -> Result<LoginStep, Reason> {
+        let (principal, name) = match &proven {
+            Proven::Local(stamp) => (self.local(scene, &attempt.name, stamp)?, &attempt.name),
+            Proven::Foreign(identity) => (self.foreign(scene, identity)?, &identity.name),
+        };
+        if attempt
+            .actor
+            .as_ref()
+            .is_some_and(|actor| actor != name && **actor != *principal.user)
+        {
+            return Err(Reason::Actor);
+        }
+        let left = principal.expires_ms.map(|ms| {
+            let left = ms.saturating_sub(scene.now.wall.as_millis());
+            Duration::from_millis(u64::try_from(left).unwrap_or(0))
+        });
+        if left == Some(Duration::ZERO) {
+            return Err(Reason::Expired);
+        }
+        self.budget.trust(scene.now.instant, guesser);
+        attempt.count(&scene.meters.logins);
+        Ok(LoginStep::Welcome {
+            token,
+            principal: Arc::new(principal),
+            lifetime: left.into_iter().chain(self.config.session_max).min(),
+        })
+    }
+
+    fn local(
+        &self,
+        scene: Scene<'_>,
+        name: &str,
+        stamp: &Fingerprint,
+    ) -> Result<Principal, Reason> {
+        let mut current = account(scene.image, name)
+            .into_iter()
+            .flat_map(User::verifiers);
+        if !current.any(|(_, verifier)| self.stamp(verifier) == *stamp) {
+            return Err(Reason::Wrong);
+        }
+        Ok(match scene.image.token(name) {
+            None => Principal::new(name, scene.address, Proof::Password),
+            Some(token) => Principal {
+                roles: token.view.roles.clone(),
+                token: Some(name.to_owned()),
+                expires_ms: Some(token.view.expires_ms),
+                ..Principal::new(&token.view.user, scene.address, Proof::AccessToken)
+            },
+        })
+    }
+
+    /// A person can often choose his name at a provider. It must not give him the rights of a local user.
+    fn foreign(&self, scene: Scene<'_>, identity: &Identity) -> Result<Principal, Reason> {
+        let name = format!("{}{}", self.config.name_prefix, identity.name);
+        if scene.image.user(&name).is_some() || self.config.reserved_names.contains(&name) {
+            return Err(Reason::Reserved);
+        }
+        Ok(Principal {
+            roles: identity.roles.clone(),
+            expires_ms: Some(identity.expires_ms),
+            ..Principal::new(&name, scene.address, Proof::Bearer)
+        })
+    }
+
+    fn refuse(&mut self, scene: Scene<'_>, attempt: &Attempt, reason: Reason) -> LoginStep {
+        attempt.count(&scene.meters.logins_failed);
+        self.note(scene, attempt, reason);
+        if attempt.is_oauth_sasl {
+            return LoginStep::Challenge {
+                token: Secret::new(INVALID_TOKEN),
+                exchange: Parcel::new(Exchange::Doomed),
+            };
+        }
+        // The delay includes the check, whose length depends on the user's hash and iterations.
+        let delay = attempt.since.after(REFUSAL_DELAY).since(scene.now.instant);
+        LoginStep::Refused {
+            delay,
+            retry_after: None,
+        }
+    }
+
+    /// An unknown name is not recorded: it may be a password that was typed into the wrong field (V6).
+    fn note(&mut self, scene: Scene<'_>, attempt: &Attempt, reason: Reason) {
+        let token = scene.image.token(&attempt.name).map(|token| &token.view);
+        let user = token.map_or(&attempt.name, |token| &token.user);
+        let principal = scene.image.user(user).map(|_| format!("User:{user}"));
+        self.failure = Some(AuditEvent {
+            principal: principal.unwrap_or_default(),
+            address: scene.address.to_canonical(),
+            action: "LOGIN",
+            resource: token.map_or_else(String::new, |token| format!("token:{}", token.id)),
+            result: AuditResult::Denied,
+            rule: format!("{}: {reason}", attempt.mechanism.name()),
+        });
+    }
+}
+
+/// The verifiers of the access token or the user of this name.
+fn account<'a>(image: &'a Image, name: &str) -> Option<&'a User> {
+    let token = image.token(name).map(|token| &token.verifiers);
+    token.or_else(|| image.user(name))
+}

@@ -1,0 +1,164 @@
+//! Making, listing and revoking access tokens.
+//!
+//! Owns: who may do that, and the text of a token.
+//! Never: lets a token make another, which would outlive its revocation.
+//! Invariants: a token does not outlast the credential of its creator; other users' tokens look as if they did not exist (V3).
+//! Source: security.md section 5; ADR-0025.
+
+use std::time::Duration;
+
+use api::Secret;
+use api::access::Proof;
+use api::error::MetadataError;
+use api::session::Job;
+use api::token::{
+    Asker, ID_CHARS, NewToken, PREFIX, TokenError, TokenReply, TokenRequest, TokenView,
+};
+use crypto::scram::{Hash, Verifier};
+use model::time::Timestamp;
+
+use super::Logins;
+use crate::metadata::tokens::{TOKEN_ROLES_MAX, Token};
+use crate::metadata::users::USER_BYTES_MAX;
+use crate::metadata::{Image, MetadataCommand, User};
+
+const LIFETIME: Duration = Duration::from_secs(30 * 86_400);
+const LIFETIME_MAX: Duration = Duration::from_secs(366 * 86_400);
+/// Characters of a token: its id and 160 secret bits. A multiple of four, because Kafka's API carries it as decoded base64.
+const TOKEN_CHARS: usize = 48;
+const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
+
+/// The answer to a request, and the change that must be committed before it is given.
+pub type TokenPlan = (TokenReply, Option<MetadataCommand>);
+
+impl Logins {
+    /// Decides a request about tokens.
+    ///
+    /// # Errors
+    /// The asker may not do this, or the request is invalid.
+    pub fn plan_tokens(
+        &mut self,
+        now: Timestamp,
+        image: &Image,
+        asker: &Asker,
+        request: TokenRequest,
+    ) -> Result<TokenPlan, TokenError> {
+        if matches!(asker.principal.proof, Proof::None | Proof::AccessToken) {
+            return Err(TokenError::WrongLogin);
+        }
+        match request {
+            TokenRequest::Create(new) => {
+                let view = describe(now, image, asker, new)?;
+                Ok((TokenReply::Work(self.mint(view)), None))
+            }
+            TokenRequest::Store(minted) => {
+                let minted = minted.take::<(Box<Token>, Secret)>();
+                let minted = minted.filter(|(token, _)| manages(asker, &token.view.user));
+                let (token, text) = minted.ok_or(TokenError::Denied)?;
+                let reply = TokenReply::Created(Box::new(token.view.clone()), text);
+                Ok((reply, Some(MetadataCommand::CreateToken(token))))
+            }
+            TokenRequest::List => {
+                let view = |Token { view, .. }: &Token| {
+                    (now.as_millis() < view.expires_ms && manages(asker, &view.user))
+                        .then(|| view.clone())
+                };
+                let views = match asker.is_admin {
+                    true => image.tokens().filter_map(view).collect(),
+                    false => image
+                        .tokens_of(&asker.principal.user)
+                        .filter_map(view)
+                        .collect(),
+                };
+                Ok((TokenReply::Listed(views), None))
+            }
+            TokenRequest::Revoke(id) => {
+                let token = image
+                    .token(&id)
+                    .filter(|token| manages(asker, &token.view.user));
+                token.ok_or(TokenError::UnknownToken)?;
+                Ok((TokenReply::Revoked, Some(MetadataCommand::RevokeToken(id))))
+            }
+        }
+    }
+
+    /// Draws the text. The job hashes it like a password, so that every SCRAM client can log in with it.
+    fn mint(&mut self, mut view: TokenView) -> Job {
+        let [first, second, salt_256, salt_512] = std::array::from_fn(|_| self.random.draw());
+        let drawn = first
+            .into_iter()
+            .chain(second)
+            .map(|byte| ALPHABET[usize::from(byte) % ALPHABET.len()]);
+        let text: Vec<u8> = PREFIX.bytes().chain(drawn).take(TOKEN_CHARS).collect();
+        view.id = text
+            .iter()
+            .take(ID_CHARS)
+            .copied()
+            .map(char::from)
+            .collect();
+        let text = Secret::new(text);
+        Job::new(move || {
+            let verifiers = User {
+                sha256: Some(Verifier::of_password(
+                    Hash::Sha256,
+                    text.expose(),
+                    &salt_256,
+                )),
+                sha512: Some(Verifier::of_password(
+                    Hash::Sha512,
+                    text.expose(),
+                    &salt_512,
+                )),
+            };
+            (Box::new(Token { view, verifiers }), text)
+        })
+    }
+}
+
+/// A certificate with a user's name is not enough: its holder would keep the token after the certificate is revoked.
+fn manages(
+    Asker {
+        principal,
+        is_admin,
+    }: &Asker,
+    user: &str,
+) -> bool {
+    *is_admin || (principal.proof == Proof::Password && *principal.user == *user)
+}
+
+/// Everything about a new token but its id.
+fn describe(
+    now: Timestamp,
+    image: &Image,
+    asker: &Asker,
+    new: NewToken,
+) -> Result<TokenView, TokenError> {
+    let creator = &*asker.principal.user;
+    let user = new.user.unwrap_or_else(|| creator.to_owned());
+    if !manages(asker, &user) {
+        return Err(TokenError::Denied);
+    }
+    image.user(&user).ok_or(TokenError::UnknownUser)?;
+    let is_name = |role: &String| {
+        (1..=USER_BYTES_MAX).contains(&role.len()) && !role.contains(char::is_control)
+    };
+    if new.roles.len() > TOKEN_ROLES_MAX || !new.roles.iter().all(is_name) {
+        let what = format!(
+            "a token has at most {TOKEN_ROLES_MAX} roles, each of 1 to {USER_BYTES_MAX} printable bytes"
+        );
+        return Err(MetadataError::InvalidRequest(what).into());
+    }
+    let lifetime = new.lifetime.unwrap_or(LIFETIME).min(LIFETIME_MAX);
+    let wanted = now.plus_millis(i64::try_from(lifetime.as_millis()).unwrap_or(0));
+    Ok(TokenView {
+        id: String::new(),
+        user,
+        // The name in a certificate may be longer than a user's.
+        creator: creator[..creator.floor_char_boundary(USER_BYTES_MAX)].to_owned(),
+        roles: new.roles,
+        created_ms: now.as_millis(),
+        expires_ms: wanted
+            .as_millis()
+            .min(asker.principal.expires_ms.unwrap_or(i64::MAX)),
+    })
+}

@@ -1,0 +1,59 @@
+//! What unknown names are challenged with.
+//!
+//! Owns: the secret behind their salts, and a count of what real challenges look like.
+//! Never: changes the secret: salts that changed while those of real users stayed would give the real ones away.
+//! Invariants: a name gets the same decoy on every core and after every start.
+//! Source: security.md section 5.
+
+use crypto::scram::{Hash, Shape, Verifier};
+use crypto::{Fingerprint, Fingerprints};
+use rpds::RedBlackTreeMapSync;
+
+use super::Image;
+
+/// Shapes that are compared during a login. Each tool that hashes passwords adds one to three.
+const SHAPES_MAX: usize = 64;
+
+#[derive(Clone, Default)]
+pub(super) struct Decoys {
+    /// Derived from the first verifier that was ever stored, because applying a command draws no random numbers.
+    pub(super) secret: Option<Fingerprint>,
+    shapes: RedBlackTreeMapSync<(Shape, Hash), usize>,
+}
+
+impl Decoys {
+    pub(super) fn learn(&mut self, hash: Hash, verifier: &Verifier) {
+        self.secret
+            .get_or_insert_with(|| Fingerprints::new(&verifier.server_key).of(&[b"decoys"]));
+        let key = (verifier.shape(), hash);
+        let count = self.shapes.get(&key).map_or(1, |count| count + 1);
+        self.shapes.insert_mut(key, count);
+    }
+
+    pub(super) fn forget(&mut self, hash: Hash, verifier: &Verifier) {
+        let key = (verifier.shape(), hash);
+        match self.shapes.get(&key).copied() {
+            Some(count @ 2..) => self.shapes.insert_mut(key, count - 1),
+            _ => drop(self.shapes.remove_mut(&key)),
+        }
+    }
+}
+
+impl std::fmt::Debug for Decoys {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Decoys").finish_non_exhaustive()
+    }
+}
+
+impl Image {
+    /// A verifier that no password fits, and that looks like those of most users.
+    #[must_use]
+    pub fn decoy(&self, hash: Hash, name: &str) -> Verifier {
+        let shapes = self.decoys.shapes.iter().take(SHAPES_MAX);
+        let usual = shapes
+            .filter(|((_, of), _)| *of == hash)
+            .max_by_key(|(_, count)| **count);
+        let shape = usual.map_or(Shape::OWN, |((shape, _), _)| *shape);
+        Verifier::of_nobody(hash, &self.decoys.secret.unwrap_or_default(), name, shape)
+    }
+}
