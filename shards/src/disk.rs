@@ -24,6 +24,7 @@ pub mod lock;
 pub(crate) mod pool;
 #[cfg(test)]
 mod tests;
+mod throttle;
 
 pub use fs::FsDisk;
 pub use lock::{DirectoryLock, LockError};

@@ -10,6 +10,7 @@ mod keys;
 mod output;
 mod reading;
 mod sieve;
+mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,6 +29,7 @@ use keys::Keys;
 use output::{Origin, Output};
 use reading::Reading;
 use sieve::{Fate, Sieve};
+pub use watch::Watch;
 
 /// errno of bytes that are not what they should be (`EBADMSG`).
 const EBADMSG: i32 = 74;
@@ -93,6 +95,8 @@ pub struct Job {
     pub now_ms: i64,
     /// For the uids of new files, and against keys that were chosen to collide.
     pub seed: u64,
+    /// Progress and rate limit.
+    pub watch: Watch,
 }
 
 /// Writes the new segments. Each takes the place of whole old ones, and they may do so one after the other, oldest first.
@@ -143,7 +147,7 @@ impl Work<'_> {
                 self.close(disk, before, clean_upto)?;
             }
             before = Some(source);
-            let mut reading = Reading::new(job.tp, source);
+            let mut reading = Reading::new(job, source);
             while let Some(piece) = reading.next(disk)? {
                 let origin = || Origin {
                     log: job.log,

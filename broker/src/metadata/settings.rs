@@ -5,6 +5,8 @@
 //! Invariants: flush.messages and flush.ms only ever make a topic more durable.
 //! Source: kafka.md 4.12, reliability.md 2.2.
 
+use std::num::NonZeroU64;
+
 use model::batch::{Compression, Packing};
 use model::limits;
 use storage::{Compaction, Durability, LogConfig};
@@ -163,22 +165,34 @@ impl Values<'_> {
 /// Whether a broker key that holds `true` or `false` is on.
 #[must_use]
 pub fn is_enabled(image: &Image, config: &BrokerConfig, name: &str) -> bool {
-    let lookup = Lookup { image, config };
-    let def = super::configs::broker_key(name);
-    let value = def.and_then(|def| lookup.broker_candidates(&def).into_iter().next());
-    value
-        .and_then(|found| boolean(trimmed(&found.value)))
-        .unwrap_or(false)
+    let value = broker_text(image, config, name);
+    value.and_then(|text| boolean(&text)).unwrap_or(false)
 }
 
 /// The value of a broker key that holds a number.
 #[must_use]
 pub fn broker_number(image: &Image, config: &BrokerConfig, name: &str) -> i64 {
-    let lookup = Lookup { image, config };
-    let def = super::configs::broker_key(name);
-    let value = def.and_then(|def| lookup.broker_candidates(&def).into_iter().next());
-    let number = value.and_then(|found| trimmed(&found.value).parse().ok());
-    number.unwrap_or(0)
+    let value = broker_text(image, config, name);
+    value.and_then(|text| text.parse().ok()).unwrap_or(0)
+}
+
+/// Bytes per second that compaction may read and write; `None` if there is no limit.
+#[must_use]
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "the cast saturates, and both ends mean no limit"
+)]
+pub fn compaction_rate(image: &Image, config: &BrokerConfig) -> Option<NonZeroU64> {
+    let text = broker_text(image, config, "log.cleaner.io.max.bytes.per.second")?;
+    let rate = NonZeroU64::new(text.parse::<f64>().ok()?.ceil() as u64);
+    rate.filter(|rate| *rate < NonZeroU64::MAX)
+}
+
+fn broker_text(image: &Image, config: &BrokerConfig, name: &str) -> Option<String> {
+    let def = super::configs::broker_key(name)?;
+    let candidates = Lookup { image, config }.broker_candidates(&def);
+    Some(trimmed(&candidates.first()?.value).to_owned())
 }
 
 fn def(name: &str) -> &'static KeyDef {

@@ -19,6 +19,7 @@ use model::time::Now;
 use storage::{Durability, LogConfig, LogId};
 
 use super::Shard;
+use crate::metadata::settings::compaction_rate;
 use crate::metadata::{
     Change, Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimestampType, TopicSettings, TopicState,
     is_internal, shard_of,
@@ -36,6 +37,7 @@ struct Policies {
 impl Shard {
     /// Matches a recovered store against the image.
     pub(super) fn reconcile(&mut self, now: Now) {
+        self.limit_compaction();
         for (log, tp) in self.store.logs() {
             if self.image.is_deleted(tp.topic) {
                 self.store.delete_log(now, log);
@@ -73,6 +75,7 @@ impl Shard {
                 // Whoever logs in asks the image.
                 Change::UsersChanged => {}
                 Change::BrokersChanged => {
+                    self.limit_compaction();
                     for topic in image.topics() {
                         self.sync_topic(now, topic);
                     }
@@ -80,6 +83,11 @@ impl Shard {
             }
         }
         self.groups.guest_mut().topics_deleted(&deleted);
+    }
+
+    fn limit_compaction(&mut self) {
+        let rate = compaction_rate(&self.image, &self.config.broker);
+        self.store.limit_compaction(rate);
     }
 
     fn is_served_here(&self, tp: TopicPartition) -> bool {

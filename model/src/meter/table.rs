@@ -93,6 +93,10 @@ crate::meters! {
         compactions: Counter = "rapidmq_compactions_total" Count ["core"],
         /// Bytes that compactions gave back.
         compacted: Counter = "rapidmq_compaction_freed_bytes_total" Bytes ["core"],
+        /// Bytes that the running compaction has yet to read; 0 while none runs.
+        compaction_left: Gauge = "rapidmq_compaction_remaining_bytes" Bytes ["core"],
+        /// Compactions that failed or had no room; their log is tried again after ten minutes.
+        compactions_failed: Counter = "rapidmq_compaction_failures_total" Count ["core"],
         /// Free bytes of the device, as last asked.
         free: Gauge = "rapidmq_disk_free_bytes" Bytes [],
         /// Size of the device.

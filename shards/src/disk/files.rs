@@ -148,7 +148,8 @@ fn attempt(root: &Path, op: &FileOp, target: &Target) -> io::Result<Done> {
             done(*len)
         }
         FileOp::Compact(job) => {
-            let made = compact(&mut FsDisk::of_running(root), job).map_err(errno_of)?;
+            let mut disk = FsDisk::of_running(root, &job.watch);
+            let made = compact(&mut disk, job).map_err(errno_of)?;
             Ok((IoOutcome::Compacted(made), None))
         }
         FileOp::Space => {

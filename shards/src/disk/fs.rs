@@ -17,12 +17,14 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use rustix::fs::Advice;
+use storage::compact::Watch;
 use storage::exec::{DirEntry, Disk};
 use storage::{IoError, Workshop};
 
 use super::files::{create, create_directories, remove, resolve, sync_parent};
 use super::io_error_of;
 use super::lock::{DirectoryLock, LockError};
+use super::throttle::Throttle;
 
 /// Files kept open because they are read soon.
 const EXPECTED_MAX: usize = 64;
@@ -38,6 +40,7 @@ pub struct FsDisk {
     // Files of which parts were asked for ahead and that were not read since.
     expected: RefCell<BTreeMap<String, File>>,
     access: Access,
+    throttle: Option<Throttle>,
     // Held while the directory is checked.
     _lock: Option<DirectoryLock>,
 }
@@ -68,10 +71,11 @@ impl FsDisk {
         Self::with(root.into(), Access::Change)
     }
 
-    /// The directory `root` of a running broker: what is read there is durable.
+    /// The directory `root` of a running broker, for a compaction: what is read there is durable.
     #[must_use]
-    pub(crate) fn of_running(root: &Path) -> Self {
-        let disk = Self::new(root);
+    pub(crate) fn of_running(root: &Path, watch: &Watch) -> Self {
+        let mut disk = Self::new(root);
+        disk.throttle = Some(Throttle::new(watch.clone()));
         disk.is_flushed.set(true);
         disk
     }
@@ -89,6 +93,7 @@ impl FsDisk {
             is_flushed: Cell::new(false),
             expected: RefCell::default(),
             access,
+            throttle: None,
             _lock: None,
         }
     }
@@ -103,6 +108,12 @@ impl FsDisk {
         match self.access {
             Access::Change => Ok(()),
             Access::ReadOnly => Err(IoError::Device(libc::EROFS)),
+        }
+    }
+
+    fn charge(&self, bytes: usize) {
+        if let Some(throttle) = &self.throttle {
+            throttle.charge(bytes);
         }
     }
 
@@ -153,6 +164,7 @@ impl Workshop for FsDisk {
     fn append(&mut self, path: &str, bytes: &[u8]) -> Result<(), IoError> {
         self.check_access()?;
         self.forget(path);
+        self.charge(bytes.len());
         let add = || {
             let path = resolve(&self.root, path)?;
             create_directories(&path)?;
@@ -199,6 +211,7 @@ impl Disk for FsDisk {
     }
 
     fn read(&self, path: &str, position: u64, len: usize) -> Result<Vec<u8>, IoError> {
+        self.charge(len);
         self.with_file(path, |file| {
             let rest = file.metadata()?.len().saturating_sub(position);
             let len = len.min(usize::try_from(rest).unwrap_or(usize::MAX));

@@ -56,7 +56,7 @@ impl Keys {
             info.base_offset >= clean_upto && !info.is_control && !is_aborted(job, info)
         };
         let mut scratch = Vec::new();
-        let mut reading = Reading::new(job.tp, source);
+        let mut reading = Reading::new(job, source);
         while let Some(piece) = reading.next(disk)? {
             for (info, batch) in piece.batches().filter(|(info, _)| counts(info)) {
                 if !self.has_room(&info) {

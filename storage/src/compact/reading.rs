@@ -8,9 +8,8 @@
 use std::ops::Range;
 
 use model::batch::BatchInfo;
-use model::ids::TopicPartition;
 
-use super::{Source, damaged};
+use super::{Job, Source, Watch, damaged};
 use crate::exec::Disk;
 use crate::format::layout::segment_path;
 use crate::format::segment::{FIRST_GROUP_POSITION, GROUP_HEADER_BYTES, GroupHeader};
@@ -22,6 +21,7 @@ const PIECE_BYTES: usize = 1 << 20;
 /// Where in a segment one is.
 pub(super) struct Reading<'s> {
     source: &'s Source,
+    watch: &'s Watch,
     path: String,
     position: u64,
 }
@@ -45,10 +45,11 @@ impl Piece {
 
 impl<'s> Reading<'s> {
     /// From its first group on.
-    pub(super) fn new(tp: TopicPartition, source: &'s Source) -> Self {
+    pub(super) fn new(job: &'s Job, source: &'s Source) -> Self {
         Self {
             source,
-            path: segment_path(tp, source.base, &source.uid),
+            watch: &job.watch,
+            path: segment_path(job.tp, source.base, &source.uid),
             position: FIRST_GROUP_POSITION,
         }
     }
@@ -81,6 +82,8 @@ impl<'s> Reading<'s> {
             return Err(damaged());
         }
         self.position += at as u64;
+        let remaining = self.watch.remaining().saturating_sub(at as u64);
+        self.watch.set_remaining(remaining);
         Ok(Some(Piece {
             bytes,
             batches,

@@ -7,6 +7,7 @@
 //! Source: kafka.md 3.6, reliability.md 2.3 I7, 2.8.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use model::ids::TopicPartition;
@@ -17,7 +18,7 @@ use super::manifest::Then;
 use super::open::adopt_segment;
 use super::outbox::{Purpose, SegmentAt, SegmentKey};
 use super::{LogId, Store};
-use crate::compact::{Job, Source};
+use crate::compact::{Job, Source, Watch};
 use crate::exec::recovered::RecoveredSegment;
 use crate::format::manifest::{Record, Replacement};
 use crate::format::segment::FIRST_GROUP_POSITION;
@@ -46,6 +47,7 @@ pub(crate) struct Compactor {
     after: Option<TopicPartition>,
     /// Until when logs rest whose compaction failed.
     resting: BTreeMap<LogId, Instant>,
+    watch: Watch,
 }
 
 impl Compactor {
@@ -64,6 +66,17 @@ impl Compactor {
 }
 
 impl Store {
+    /// Limits the bytes per second that compaction reads and writes, also for one that is running.
+    pub fn limit_compaction(&mut self, rate: Option<NonZeroU64>) {
+        self.compactor.watch.set_rate(rate);
+    }
+
+    /// Shows how far the running compaction is.
+    pub(super) fn meter_compaction(&self) {
+        let remaining = self.compactor.watch.remaining();
+        self.meters.compaction_left.set(remaining);
+    }
+
     /// Starts a compaction if this log needs one and none is on its way.
     pub(super) fn consider_compaction(&mut self, now: Now, wall_ms: i64, id: LogId) {
         // It needs room before it gives any back.
@@ -81,25 +94,29 @@ impl Store {
         if self.compactor.after.is_some_and(|after| partition <= after) {
             return;
         }
-        if let Some(mut job) = log.compaction(wall_ms) {
+        if let Some(mut job) = log.compaction(wall_ms, &self.compactor.watch) {
             job.seed = self.prng.next_u64();
             job.bytes_max = self.space.free() / FREE_SHARE;
             self.compactor.is_busy = true;
             self.compactor.after = Some(partition);
             let op = FileOp::Compact(Box::new(job));
             self.outbox.file(Purpose::Compact(id), op);
+            self.meter_compaction();
         }
     }
 
     /// New segments are there, or not.
     pub(super) fn compacted(&mut self, now: Now, id: LogId, outcome: IoOutcome) {
         self.compactor.is_busy = false;
+        self.compactor.watch.set_remaining(0);
+        self.meter_compaction();
         let made = match outcome {
             IoOutcome::Compacted(made) => made,
             IoOutcome::Written | IoOutcome::Bytes(_) | IoOutcome::Done { .. } => Vec::new(),
             IoOutcome::Space { .. } | IoOutcome::Failed(_) => Vec::new(),
         };
         if made.is_empty() {
+            self.meters.compactions_failed.add(1);
             self.compactor.resting.insert(id, now.instant.after(REST));
             return;
         }
@@ -200,7 +217,7 @@ impl Segment {
 
 impl Log {
     /// What there is to compact, if it is enough.
-    fn compaction(&self, wall_ms: i64) -> Option<Job> {
+    fn compaction(&self, wall_ms: i64, watch: &Watch) -> Option<Job> {
         let config = self.config.compaction?;
         let sources = self.compactable(&config, wall_ms);
         let dirty: u64 = sources.iter().map(|one| one.dirty_bytes()).sum();
@@ -220,6 +237,8 @@ impl Log {
         let newest = self.producers.iter();
         let newest = newest.filter_map(|(_, state)| Some(state.batches().last()?.last_offset));
         let aborted = self.producers.transactions().aborted();
+        // New records are read twice: for their keys, and to be copied.
+        watch.set_remaining(dirty + all);
         Some(Job {
             log: self.id,
             tp: self.partition,
@@ -232,6 +251,7 @@ impl Log {
             keys_max: KEYS_MAX,
             now_ms: wall_ms,
             seed: 0,
+            watch: watch.clone(),
             sources: sources.into_iter().map(source).collect(),
         })
     }

@@ -94,6 +94,7 @@ impl Store {
             false => TICK,
         };
         self.retention.next_tick = now.instant.after(tick);
+        self.meter_compaction();
         let wall_ms = self.retention.wall.read(now);
         let from = self
             .retention

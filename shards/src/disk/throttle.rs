@@ -1,0 +1,64 @@
+//! The rate limit of compaction.
+//!
+//! Owns: the pauses between its reads and writes.
+//! Never: runs on a data core; saves up time for a later burst.
+//! Invariants: a new limit counts within [`PAUSE_MAX`].
+//! Source: kafka.md 3.6; Kafka's `log.cleaner.io.max.bytes.per.second`.
+
+#[cfg(test)]
+mod tests;
+
+use std::cell::Cell;
+use std::num::NonZeroU64;
+use std::time::Duration;
+
+use model::time::Instant;
+use storage::compact::Watch;
+
+use crate::clock::Clock;
+
+/// The longest pause before the limit is read again.
+const PAUSE_MAX: Duration = Duration::from_millis(100);
+/// Debts are kept in billionths of a byte, so that a nanosecond pays a whole number of them.
+const NANOS: u128 = 1_000_000_000;
+
+/// Slows one compaction down.
+#[derive(Debug)]
+pub(super) struct Throttle {
+    watch: Watch,
+    clock: Clock,
+    /// The time before this has paid for earlier bytes.
+    paid_until: Cell<Instant>,
+}
+
+impl Throttle {
+    pub(super) fn new(watch: Watch) -> Self {
+        let clock = Clock::new();
+        Self {
+            watch,
+            clock,
+            paid_until: Cell::new(clock.instant()),
+        }
+    }
+
+    /// Returns when the time for so many bytes has passed since the last call.
+    pub(super) fn charge(&self, bytes: usize) {
+        let mut debt = bytes as u128 * NANOS;
+        loop {
+            let now = self.clock.instant();
+            let passed = now.since(self.paid_until.replace(now));
+            match pay(&mut debt, passed, self.watch.rate()) {
+                Some(pause) => std::thread::park_timeout(pause),
+                None => return,
+            }
+        }
+    }
+}
+
+/// Takes the time that passed off a debt; the next pause, if some is left.
+fn pay(debt: &mut u128, passed: Duration, rate: Option<NonZeroU64>) -> Option<Duration> {
+    let rate = u128::from(rate?.get());
+    *debt = debt.saturating_sub(passed.as_nanos().saturating_mul(rate));
+    let nanos = u64::try_from(debt.div_ceil(rate)).unwrap_or(u64::MAX);
+    (nanos > 0).then(|| Duration::from_nanos(nanos).min(PAUSE_MAX))
+}
