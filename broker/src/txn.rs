@@ -42,6 +42,10 @@ pub struct Transactions {
     /// What was read so far of partitions that load.
     loading: BTreeMap<TopicPartition, BTreeMap<String, state::Stored>>,
     known: BTreeMap<String, Transaction>,
+    /// What the known ids count against their bound.
+    slots: usize,
+    /// Slots that evictions free and that no new id has taken. Their tombstones may still be on their way.
+    freed: usize,
     desk: Desk<Then, TimerKey>,
     /// Markers that are wanted and not asked for yet.
     markings: VecDeque<Marking>,
@@ -55,6 +59,8 @@ impl Transactions {
             config,
             loading: BTreeMap::new(),
             known: BTreeMap::new(),
+            slots: 0,
+            freed: 0,
             desk: Desk::new(WRITE_SERIES),
             markings: VecDeque::new(),
         }
@@ -128,7 +134,9 @@ impl Guest for Transactions {
             let mut transaction = Transaction::new(id.clone(), partition, stored);
             transaction.arm(&mut self.desk, now, &self.config);
             let is_decided = transaction.stored.outcome().is_some();
-            self.known.insert(id.clone(), transaction);
+            if self.known.insert(id.clone(), transaction).is_none() {
+                self.slots += config::slots(&id);
+            }
             if is_decided {
                 self.mark(now, &id);
             }
@@ -140,7 +148,8 @@ impl Guest for Transactions {
         let gone = self
             .known
             .extract_if(.., |_, one| one.partition == partition);
-        for (_, transaction) in gone {
+        for (id, transaction) in gone {
+            self.slots -= config::slots(&id);
             transaction.abandon(&mut self.desk);
         }
         for then in writes {

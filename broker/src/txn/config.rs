@@ -14,6 +14,14 @@ use crate::metadata::settings::broker_number;
 /// Transactional ids one shard remembers: bounds memory against clients that invent them.
 const IDS_MAX: usize = 100_000;
 
+/// An id counts once more for every so many of its bytes: 100,000 of the longest would take 10 GB.
+const ID_BYTES_PER_SLOT: usize = 256;
+
+/// How much an id counts against [`TransactionConfig::ids_max`].
+pub(super) const fn slots(id: &str) -> usize {
+    1 + id.len() / ID_BYTES_PER_SLOT
+}
+
 /// One of so many idle ids is forgotten when there are too many.
 pub(super) const EVICTION_SHARE: usize = 100;
 

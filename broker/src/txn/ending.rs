@@ -221,6 +221,7 @@ impl Transactions {
             // Whoever used it meanwhile wrote it down again, behind the tombstone.
             Next::Forget if transaction.is_settled() => {
                 if let Some(transaction) = self.known.remove(&then.id) {
+                    self.slots -= super::config::slots(&then.id);
                     transaction.abandon(&mut self.desk);
                 }
             }

@@ -15,7 +15,7 @@ use api::transaction::{
 use model::ids::ProducerEpoch;
 use model::time::{Now, Timestamp};
 
-use super::config::{EVICTION_SHARE, PATIENCE, WAITING_MAX};
+use super::config::{EVICTION_SHARE, PATIENCE, WAITING_MAX, slots};
 use super::rules::Start;
 use super::state::{Phase, Stored, Then, TimerKey, Transaction};
 use super::{Fresh, Transactions};
@@ -173,12 +173,15 @@ impl Transactions {
             epoch: ProducerEpoch::new(0),
         });
         let Some(transaction) = self.known.get_mut(&begin.id) else {
-            if self.known.len() >= self.config.ids_max && !self.make_room() {
+            let needed = slots(&begin.id);
+            if !self.make_room(needed) {
                 return refused(TransactionError::TooMany);
             }
             let Some(producer) = first else {
                 return refused(TransactionError::NotAvailable);
             };
+            self.slots += needed;
+            self.freed = self.freed.saturating_sub(needed);
             let stored = Stored::new(producer, timeout_ms, now);
             let transaction = Transaction::new(begin.id.clone(), place.partition, stored.clone());
             let transaction = self.known.entry(begin.id).or_insert(transaction);
@@ -305,18 +308,30 @@ impl Transactions {
 
     /// Forgets those ids that were not used for the longest time; false if all are in use. Some clients have a new id for every
     /// transaction.
-    fn make_room(&mut self) -> bool {
+    fn make_room(&mut self, needed: usize) -> bool {
+        // Ids that come while tombstones are written share one eviction.
+        if self.slots + needed <= self.config.ids_max || needed <= self.freed {
+            return true;
+        }
+
+        self.freed = 0;
         let idle = self.known.values().filter(|one| one.is_idle());
         let mut ages: Vec<Timestamp> = idle.map(|one| one.stored.updated).collect();
-        let Some(last) = ages.len().div_ceil(EVICTION_SHARE).checked_sub(1) else {
+        let count = ages.len().div_ceil(EVICTION_SHARE).max(needed);
+        let Some(last) = count.min(ages.len()).checked_sub(1) else {
             return false;
         };
         let limit = *ages.select_nth_unstable(last).1;
         let old = |one: &&mut Transaction| one.is_idle() && one.stored.updated <= limit;
         for transaction in self.known.values_mut().filter(old).take(last + 1) {
+            self.freed += slots(&transaction.id);
             transaction.retire(&mut self.desk);
         }
-        true
+        if self.slots > 2 * self.config.ids_max {
+            // The log has refused earlier tombstones, so these count only when they are written.
+            self.freed = 0;
+        }
+        needed <= self.freed
     }
 
     /// A partition asks whether it is in a transaction. Without this a record that comes late, after the marker, would open a

@@ -197,7 +197,7 @@ impl Then {
 /// One transactional id.
 #[derive(Debug)]
 pub(super) struct Transaction {
-    id: String,
+    pub(super) id: String,
     /// Its partition of the transactions topic.
     pub(super) partition: TopicPartition,
     /// What the log says once everything is written.

@@ -225,6 +225,36 @@ fn the_oldest_idle_ids_make_room_for_new_ones() {
     assert_eq!(left, ["id-6", "id-7", "id-8"]);
 }
 
+/// Ids that are left of 1,000 slots after producers began, the last ten while the log stalled.
+fn ids_left(producers: usize, id_bytes: usize) -> usize {
+    let mut bench = Bench::with(TransactionConfig {
+        ids_max: 1_000,
+        ..TransactionConfig::default()
+    });
+    for number in 0..producers {
+        if number + 10 == producers {
+            bench.disk = Disk::Stalls;
+        }
+        bench.send(TransactionCommand::Begin(Begin {
+            id: format!("{number:id_bytes$}"),
+            timeout_ms: 60_000,
+            known: None,
+        }));
+    }
+    bench.release();
+    bench.host.guest().list().len()
+}
+
+#[test]
+fn new_ids_that_come_together_share_one_eviction() {
+    assert_eq!(ids_left(1_010, 8), 1_000);
+}
+
+#[test]
+fn long_ids_count_by_their_length() {
+    assert!((90..=100).contains(&ids_left(500, 2_500)));
+}
+
 #[test]
 fn a_transaction_that_lasts_too_long_is_aborted_and_its_producer_fenced() {
     let mut bench = Bench::new();
