@@ -291,6 +291,17 @@ pub enum GroupError {
         "the group has classic members with an assignor of their own: stop them all first, or give them a built-in one"
     )]
     ForeignMembers,
+    /// A streams group has no members of another protocol, nor the other way round.  spec: KIP-1071
+    #[error(
+        "the group uses another protocol: use another group id, or stop its members and, unless it is a classic group, delete it"
+    )]
+    OtherProtocol,
+    /// The topology of a streams application breaks a rule.  spec: KIP-1071
+    #[error("the topology is invalid")]
+    InvalidTopology,
+    /// A heartbeat does not fit its streams group.  spec: KIP-1071
+    #[error("the heartbeat does not fit the group")]
+    InvalidHeartbeat,
     /// No assignor has this name.
     #[error("unsupported assignor: there are uniform and range")]
     UnsupportedAssignor,

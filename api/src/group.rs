@@ -1,11 +1,12 @@
 //! What can be asked of one consumer group, and what it answers.
 //!
-//! Owns: [`GroupCommand`] and [`GroupReply`]: the requests of both protocols, commit, fetch and the describing commands.
+//! Owns: [`GroupCommand`] and [`GroupReply`]: the requests of all protocols, commit, fetch and the describing commands.
 //! Never: interprets subscription or assignment bytes.
 //! Invariants: protocol metadata and assignments travel verbatim.
 //! Source: kafka.md 4.8, 4.15.
 
 pub mod consumer;
+pub mod streams;
 
 use bytes::Bytes;
 use model::ids::{Generation, PartitionId};
@@ -16,6 +17,7 @@ use crate::error::GroupError;
 use crate::metadata::TopicKey;
 use crate::transaction::{Identity, Membership};
 use consumer::{Beat, Beaten, ReadersView};
+use streams::{StreamsBeat, StreamsBeaten, StreamsRefused, StreamsView};
 
 /// Everything that can be asked of a group.
 #[derive(Debug)]
@@ -30,6 +32,8 @@ pub enum GroupCommand {
     Leave(Leave),
     /// The one request of the consumer protocol.  Reply: [`GroupReply::Beaten`].
     Beat(Box<Beat>),
+    /// The one request of the streams protocol.  Reply: [`GroupReply::StreamsBeaten`].
+    StreamsBeat(Box<StreamsBeat>),
     /// Reply: [`GroupReply::OffsetsCommitted`].
     Commit(Commit),
     /// Reply: [`GroupReply::CommittedOffsets`].
@@ -69,6 +73,8 @@ pub enum GroupReply {
     Left(Result<Vec<Result<(), GroupError>>, GroupError>),
     /// To `Beat`.
     Beaten(Result<Beaten, GroupError>),
+    /// To `StreamsBeat`.
+    StreamsBeaten(Result<Box<StreamsBeaten>, StreamsRefused>),
     /// To `Commit`: one result per element.
     OffsetsCommitted(PerPartition),
     /// To `FetchCommitted`.
@@ -91,6 +97,7 @@ impl GroupCommand {
             Self::Heartbeat(key) => &key.group,
             Self::Leave(leave) => &leave.group,
             Self::Beat(beat) => &beat.group,
+            Self::StreamsBeat(beat) => &beat.group,
             Self::Commit(commit) => &commit.key.group,
             Self::FetchCommitted(query) => &query.group,
             Self::Describe { group }
@@ -111,6 +118,7 @@ impl GroupCommand {
             Self::Heartbeat(_) => GroupReply::Heartbeat(Err(error)),
             Self::Leave(_) => GroupReply::Left(Err(error)),
             Self::Beat(_) => GroupReply::Beaten(Err(error)),
+            Self::StreamsBeat(_) => GroupReply::StreamsBeaten(Err(error.into())),
             Self::Commit(commit) => {
                 let refused = commit.offsets.into_iter();
                 let refused = refused.map(|one| (one.topic, one.partition, Err(error)));
@@ -306,6 +314,8 @@ pub enum GroupState {
     PreparingRebalance,
     /// Waiting for the leader's assignment.
     CompletingRebalance,
+    /// Topics of a streams group are missing or have the wrong number of partitions.
+    NotReady,
     /// Members wait for a new assignment of the broker.
     Assigning,
     /// Members move to the new assignment.
@@ -324,6 +334,7 @@ impl GroupState {
             Self::Empty => "Empty",
             Self::PreparingRebalance => "PreparingRebalance",
             Self::CompletingRebalance => "CompletingRebalance",
+            Self::NotReady => "NotReady",
             Self::Assigning => "Assigning",
             Self::Reconciling => "Reconciling",
             Self::Stable => "Stable",
@@ -362,8 +373,10 @@ pub struct GroupView {
     pub protocol: String,
     /// Members.
     pub members: Vec<MemberView>,
-    /// More about a group of the consumer protocol; `None` for a classic one.
+    /// More about a group of the consumer protocol.
     pub readers: Option<Box<ReadersView>>,
+    /// More about a streams group.
+    pub streams: Option<Box<StreamsView>>,
 }
 
 /// By which protocol the members of a group share its partitions.
@@ -373,6 +386,8 @@ pub enum GroupKind {
     Classic,
     /// The broker assigns.  spec: KIP-848
     Consumer,
+    /// The broker assigns the tasks of Kafka Streams.  spec: KIP-1071
+    Streams,
 }
 
 impl GroupKind {
@@ -382,6 +397,7 @@ impl GroupKind {
         match self {
             Self::Classic => "classic",
             Self::Consumer => "consumer",
+            Self::Streams => "streams",
         }
     }
 }

@@ -45,10 +45,19 @@ pub trait Topics {
     /// The partition that keeps the offsets of a group.
     fn keeper_of(&self, group: &str) -> Option<(String, PartitionId)>;
 
+    /// A config of a group, if it is set.
+    fn group_config(&self, group: &str, key: &str) -> Option<&str> {
+        let _ = (group, key);
+        None
+    }
+
     /// What somebody set for a group instead of the broker's own values.
     fn pace_of(&self, group: &str) -> Pace {
-        let _ = group;
-        Pace::default()
+        let of = |key| self.group_config(group, key)?.parse().ok();
+        Pace {
+            interval_ms: of("consumer.heartbeat.interval.ms"),
+            session_ms: of("consumer.session.timeout.ms"),
+        }
     }
 
     /// Another one after every topic that was made, grew or went. There is nothing to do where nobody asks.

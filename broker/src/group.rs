@@ -20,6 +20,7 @@ mod rebalance;
 mod records;
 mod request;
 mod state;
+mod streams;
 mod subscription;
 mod survey;
 mod sync;
@@ -157,7 +158,7 @@ impl Guest for Groups {
         };
         loading.drop_stale(topics);
         let deleted_topics = loading.deleted_topics.clone();
-        for group in loading.into_groups(&mut self.effects, now, partition) {
+        for group in loading.into_groups(&mut self.effects, now, partition, topics) {
             for producer in group.offsets.undecided() {
                 let waiting = self.undecided.entry((partition, producer)).or_default();
                 waiting.insert(group.name.clone());
@@ -194,6 +195,7 @@ impl Guest for Groups {
             GroupCommand::Heartbeat(key) => self.heartbeat(now, origin, &key),
             GroupCommand::Leave(leave) => self.leave(now, origin, &leave, topics),
             GroupCommand::Beat(beat) => self.beat(place, *beat, topics),
+            GroupCommand::StreamsBeat(beat) => self.streams_beat(place, *beat, topics),
             GroupCommand::Commit(commit) => self.commit(place, commit, topics),
             GroupCommand::FetchCommitted(query) => {
                 let group = self.groups.get(&query.group);
@@ -246,6 +248,7 @@ impl Guest for Groups {
                 let member = member.clone();
                 match group.phase {
                     Phase::Consumer => group.reader_due(effects, now, wake_up, topics),
+                    Phase::Streams => group.thread_due(effects, now, wake_up, &member),
                     _ => group.session_due(effects, now, wake_up, &member),
                 }
                 group.settle(effects);

@@ -9,7 +9,7 @@ use api::cluster::{QuorumMember, QuorumView, TelemetryPlan};
 use api::error::{
     AppendError, GroupError, MetadataError, PartitionError, ReadError, TransactionError,
 };
-use api::group::{self, consumer};
+use api::group::{self, consumer, streams};
 use api::login::{LoginStep, Mechanism, UserView};
 use api::metadata::{
     BrokerEndpoint, ConfigEntry, ConfigResource, ConfigSource, ConfigType, CreatedTopic,
@@ -222,6 +222,9 @@ fn group_reply(command: &GroupCommand, fails: bool) -> GroupReply {
             interval_ms: 5_000,
             assignment: beat.owned.clone(),
         })),
+        GroupCommand::StreamsBeat(beat) => {
+            GroupReply::StreamsBeaten(or_group(fails, || streams_beaten(beat)).map_err(Into::into))
+        }
         GroupCommand::Commit(commit) => GroupReply::OffsetsCommitted(
             commit
                 .offsets
@@ -357,7 +360,29 @@ fn described(group: &str) -> group::GroupView {
             assignor: "uniform",
             members: vec![reader()],
         })),
+        streams: Some(Box::new(streams::StreamsView {
+            members: vec![streams::ThreadView::default()],
+            ..streams::StreamsView::default()
+        })),
     }
+}
+
+fn streams_beaten(beat: &streams::StreamsBeat) -> Box<streams::StreamsBeaten> {
+    let names = beat.topology.iter().flat_map(streams::Topology::topics);
+    let missing = names.map(|name| api::metadata::NewTopic {
+        name: name.to_owned(),
+        partitions: Some(1),
+        replication_factor: None,
+        assignment: Vec::new(),
+        configs: Vec::new(),
+    });
+    Box::new(streams::StreamsBeaten {
+        member: beat.member.clone(),
+        statuses: vec![(streams::Status::MissingInternalTopics, String::new())],
+        tasks: beat.owned.clone(),
+        missing_topics: missing.collect(),
+        ..streams::StreamsBeaten::default()
+    })
 }
 
 fn reader() -> consumer::ReaderView {

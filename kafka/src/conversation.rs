@@ -272,7 +272,10 @@ pub(crate) fn decode<R: RequestResponsePair>(
 }
 
 fn check_with_oracle(key: i16, mut body: Bytes, version: i16) {
-    let key = kafka_protocol::messages::ApiKey::try_from(key).expect("known");
+    // The second codec has no streams groups.
+    let Ok(key) = kafka_protocol::messages::ApiKey::try_from(key) else {
+        return;
+    };
     let known = key.valid_versions();
     if (known.min..=known.max).contains(&version) {
         kafka_protocol::messages::ResponseKind::decode(key, &mut body, version)

@@ -106,6 +106,7 @@ pub(crate) enum Code {
     TransactionAbortable = 120,
     InvalidRegularExpression = 128,
     RebootstrapRequired = 129,
+    StreamsInvalidTopology = 130,
 }
 
 impl Code {
@@ -267,7 +268,11 @@ pub(crate) fn group(error: GroupError) -> Code {
         // A commit that could not be made durable is tried again after a new lookup.
         GroupError::NotAvailable | GroupError::Storage => Code::CoordinatorNotAvailable,
         GroupError::InvalidGroupId => Code::InvalidGroupId,
-        GroupError::NotFound | GroupError::ForeignMembers => Code::GroupIdNotFound,
+        GroupError::NotFound | GroupError::ForeignMembers | GroupError::OtherProtocol => {
+            Code::GroupIdNotFound
+        }
+        GroupError::InvalidTopology => Code::StreamsInvalidTopology,
+        GroupError::InvalidHeartbeat => Code::InvalidRequest,
         GroupError::UnknownMember => Code::UnknownMemberId,
         GroupError::MemberIdRequired => Code::MemberIdRequired,
         GroupError::IllegalGeneration => Code::IllegalGeneration,

@@ -21,6 +21,11 @@ pub(crate) const FEATURES: &[Feature] = &[
         name: "group.version",
         level: 1,
     },
+    // There are streams groups.  spec: KIP-1071
+    Feature {
+        name: "streams.version",
+        level: 1,
+    },
     // Partitions get in with their first record, and each transaction has an epoch.  spec: KIP-890
     Feature {
         name: "transaction.version",

@@ -56,6 +56,8 @@ mod produce;
 mod push_telemetry;
 mod sasl;
 mod scram_credentials;
+mod streams_group_describe;
+mod streams_group_heartbeat;
 mod sync_group;
 #[cfg(test)]
 mod tests;
@@ -112,6 +114,8 @@ pub(crate) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         ApiKey::DescribeLogDirs => in_turn(call, request, describe_log_dirs::start),
         ApiKey::ConsumerGroupHeartbeat => consumer_group_heartbeat::start(call, request),
         ApiKey::ConsumerGroupDescribe => in_turn(call, request, consumer_group_describe::start),
+        ApiKey::StreamsGroupHeartbeat => in_turn(call, request, streams_group_heartbeat::start),
+        ApiKey::StreamsGroupDescribe => in_turn(call, request, streams_group_describe::start),
         ApiKey::DescribeProducers => in_turn(call, request, describe_producers::start),
         ApiKey::ListTransactions => in_turn(call, request, list_transactions::start),
         ApiKey::DescribeTransactions => in_turn(call, request, describe_transactions::start),

@@ -74,6 +74,8 @@ pub enum ApiKey {
     PushTelemetry = 72,
     ListConfigResources = 74,
     DescribeTopicPartitions = 75,
+    StreamsGroupHeartbeat = 88,
+    StreamsGroupDescribe = 89,
 }
 
 impl ApiKey {
@@ -210,7 +212,7 @@ pub const TABLE: &[Api] = &[
     api(ApiKey::SaslHandshake, "SaslHandshake", (0, 1), None, SMALL)
         .note("PLAIN (with TLS only), SCRAM-SHA-256, SCRAM-SHA-512"),
     api(ApiKey::ApiVersions, "ApiVersions", (0, 5), Some(3), SMALL)
-        .note("an unknown version is answered with version 0 and UNSUPPORTED_VERSION; a client that means another cluster or broker is told REBOOTSTRAP_REQUIRED; the features are group.version 1 and transaction.version 2"),
+        .note("an unknown version is answered with version 0 and UNSUPPORTED_VERSION; a client that means another cluster or broker is told REBOOTSTRAP_REQUIRED; the features are group.version 1, streams.version 1 and transaction.version 2"),
     api(ApiKey::CreateTopics, "CreateTopics", (2, 7), Some(5), SMALL),
     api(ApiKey::DeleteTopics, "DeleteTopics", (1, 6), Some(4), SMALL),
     api(ApiKey::DeleteRecords, "DeleteRecords", (0, 2), Some(2), BULK),
@@ -274,6 +276,10 @@ pub const TABLE: &[Api] = &[
         .note("pushes are checked and counted; what is in them is not kept"),
     api(ApiKey::ListConfigResources, "ListConfigResources", (0, 1), Some(0), SMALL),
     api(ApiKey::DescribeTopicPartitions, "DescribeTopicPartitions", (0, 0), Some(0), BULK),
+    api(ApiKey::StreamsGroupHeartbeat, "StreamsGroupHeartbeat", (0, 1), Some(0), SMALL)
+        .note("as in Kafka: no regular expressions, no change of the topology, no warm-up tasks; see [streams.md](streams.md)"),
+    api(ApiKey::StreamsGroupDescribe, "StreamsGroupDescribe", (0, 0), Some(0), SMALL)
+        .note("version 1, with the description of a topology (KIP-1331), is not served"),
 ];
 
 /// The line of the API with this number, if it is served.
@@ -333,7 +339,7 @@ const PAGE_TAIL: &str = "
 
 - Two-phase commit of transactions (KIP-939).
 - Replication: a topic has one replica, on this broker.
-- Share groups (KIP-932) and streams groups (KIP-1071).
+- Share groups (KIP-932).
 - ACLs: whoever logs in may do everything. SASL mechanism GSSAPI.
 - Message formats v0 and v1 (removed in Kafka 4.0 as well).
 - Fetch from a follower (KIP-392): `preferred_read_replica` is always -1.

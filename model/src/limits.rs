@@ -77,6 +77,13 @@ pub const FETCHES_PER_CONNECTION_MAX: usize = 8;
 /// Members of one consumer group. Kafka's `group.max.size` is unbounded; ours is not.
 pub const GROUP_MEMBERS_MAX: usize = 2_000;
 
+/// Tasks of one streams group, each counted once per topic that it reads. An assignment is computed in one turn of a data
+/// core, and the routes for interactive queries name every input.
+pub const STREAMS_INPUTS_MAX: u64 = 20_000;
+
+/// Bytes of the id of a subtopology, which every comparison of two tasks reads. Kafka Streams uses small numbers.
+pub const SUBTOPOLOGY_ID_BYTES_MAX: usize = 64;
+
 /// Units of UTF-16 in an offset commit's metadata string, three bytes each at most. Kafka's `offset.metadata.max.bytes`,
 /// which counts the characters of Java in spite of its name.
 pub const OFFSET_METADATA_UNITS_MAX: usize = 4_096;

@@ -207,7 +207,15 @@ impl Connection {
         Ok(ApiVersion::new(version))
     }
 
-    fn call_at<R>(&mut self, request: &R, version: ApiVersion) -> Result<R::Response, Failure>
+    /// As [`Self::call`], in this version.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub(crate) fn call_at<R>(
+        &mut self,
+        request: &R,
+        version: ApiVersion,
+    ) -> Result<R::Response, Failure>
     where
         R: RequestResponsePair,
     {

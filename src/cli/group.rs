@@ -18,7 +18,9 @@ use kafka_wire::list_groups_request::ListGroupsRequest;
 use kafka_wire::metadata_response::MetadataResponseTopic;
 use kafka_wire::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use kafka_wire::offset_fetch_response::OffsetFetchResponse;
-use kafka_wire_core::{DecodeLimits, StrBytes};
+use kafka_wire::streams_group_describe_request::StreamsGroupDescribeRequest;
+use kafka_wire::streams_group_describe_response::{Assignment, Subtopology};
+use kafka_wire_core::{ApiVersion, DecodeLimits, StrBytes};
 use serde_json::{Value, json};
 
 use super::client::{Cluster, Creates};
@@ -139,7 +141,7 @@ const DEAD: &str = "Dead";
 /// `GROUP_ID_NOT_FOUND`.
 const NOT_FOUND: i16 = 69;
 
-/// A group of either protocol.
+/// A group of any protocol.
 struct Described {
     state: String,
     kind: &'static str,
@@ -185,12 +187,7 @@ fn described_by_broker(cluster: &mut Cluster, name: &str) -> Result<Described, F
         .pop()
         .filter(|group| group.error_code != NOT_FOUND)
     else {
-        return Ok(Described {
-            state: DEAD.to_owned(),
-            kind: "classic",
-            protocol: String::new(),
-            members: Vec::new(),
-        });
+        return described_streams(cluster, name);
     };
     wire_error::check(group.error_code, &format!("describing group `{name}`"))?;
     let members = group.members.iter().map(|member| {
@@ -209,6 +206,67 @@ fn described_by_broker(cluster: &mut Cluster, name: &str) -> Result<Described, F
         protocol: group.assignor_name.as_str().to_owned(),
         members: members.collect(),
     })
+}
+
+/// A streams group, or a group that is not there.
+fn described_streams(cluster: &mut Cluster, name: &str) -> Result<Described, Failure> {
+    let mut request = StreamsGroupDescribeRequest::default();
+    request.group_ids = vec![StrBytes::from(name)];
+    let group = match cluster.any().version_of::<StreamsGroupDescribeRequest>() {
+        // The codec's version 1 lacks a field that Apache Kafka 4.4 sends.
+        Ok(_) => cluster
+            .any()
+            .call_at(&request, ApiVersion::new(0))?
+            .groups
+            .pop(),
+        Err(_) => None,
+    };
+    let Some(group) = group.filter(|group| group.error_code != NOT_FOUND) else {
+        return Ok(Described {
+            state: DEAD.to_owned(),
+            kind: "classic",
+            protocol: String::new(),
+            members: Vec::new(),
+        });
+    };
+    wire_error::check(group.error_code, &format!("describing group `{name}`"))?;
+    let parts = group.topology.and_then(|topology| topology.subtopologies);
+    let parts = parts.unwrap_or_default();
+    let members = group.members.iter().map(|member| {
+        let names = [&member.member_id, &member.client_id, &member.client_host];
+        let names = names.into_iter().map(|name| json!(name.as_str()));
+        names
+            .chain([json!(tasks(&member.assignment, &parts))])
+            .collect()
+    });
+    Ok(Described {
+        state: group.group_state.as_str().to_owned(),
+        kind: "streams",
+        protocol: "sticky".to_owned(),
+        members: members.collect(),
+    })
+}
+
+/// The inputs of a member's tasks: `orders:0,1 (standby orders:2)`.
+fn tasks(assignment: &Assignment, parts: &[Subtopology]) -> String {
+    let [active, standby] = [&assignment.active_tasks, &assignment.standby_tasks].map(|all| {
+        reading(all.iter().flat_map(|tasks| {
+            let own = parts
+                .iter()
+                .filter(|part| part.subtopology_id == tasks.subtopology_id);
+            let inputs = own.flat_map(|part| {
+                let repartitioned = part.repartition_source_topics.iter();
+                part.source_topics
+                    .iter()
+                    .chain(repartitioned.map(|topic| &topic.name))
+            });
+            inputs.map(|name| (name.as_str(), &tasks.partitions[..]))
+        }))
+    });
+    match standby.is_empty() {
+        true => active,
+        false => format!("{active} (standby {standby})").trim().to_owned(),
+    }
 }
 
 /// What a classic member was given; nothing if its group has words of its own for that.

@@ -233,14 +233,14 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::Duration(1_000, 1_800_000),
         "45s",
         Some("group.consumer.session.timeout.ms"),
-        "How long a member of the consumer protocol (KIP-848) may be silent.",
+        "How long a member of the consumer protocol (KIP-848) or a streams group may be silent.",
     ),
     key(
         "group.consumer-heartbeat-interval",
         ValueKind::Duration(100, 600_000),
         "5s",
         Some("group.consumer.heartbeat.interval.ms"),
-        "How often a member of the consumer protocol comes; it hears of new assignments then.",
+        "How often a member of the consumer protocol or a streams group comes; it hears of new assignments then.",
     ),
     key(
         "group.session-timeout-min",

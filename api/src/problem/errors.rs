@@ -116,6 +116,9 @@ impl From<&GroupError> for &'static Kind {
             | GroupError::InvalidSessionTimeout
             | GroupError::UnsupportedAssignor
             | GroupError::InvalidPattern
+            | GroupError::OtherProtocol
+            | GroupError::InvalidTopology
+            | GroupError::InvalidHeartbeat
             | GroupError::Full
             | GroupError::MetadataTooLarge
             | GroupError::TooMuchCommitted

@@ -30,12 +30,16 @@ pub(super) fn unknown_view(group: String) -> GroupView {
         protocol: String::new(),
         members: Vec::new(),
         readers: None,
+        streams: None,
     }
 }
 
 impl Group {
     /// As describe shows it; protocol and metadata only when they are settled.
     pub(super) fn view(&self, topics: &dyn Topics) -> GroupView {
+        if let Some(streams) = &self.streams {
+            return streams.view();
+        }
         if self.phase == Phase::Consumer {
             return GroupView {
                 group: self.name.clone(),
@@ -44,6 +48,7 @@ impl Group {
                 protocol: self.readers.protocol().to_owned(),
                 members: self.readers.members_view(),
                 readers: Some(Box::new(self.readers.view(topics))),
+                streams: None,
             };
         }
         let is_stable = self.phase == Phase::Stable;
@@ -74,6 +79,7 @@ impl Group {
             },
             members: self.members.iter().map(member).collect(),
             readers: None,
+            streams: None,
         }
     }
 
@@ -85,6 +91,7 @@ impl Group {
             state: self.state(),
             kind: match self.phase {
                 Phase::Consumer => GroupKind::Consumer,
+                Phase::Streams => GroupKind::Streams,
                 Phase::Empty
                 | Phase::PreparingRebalance
                 | Phase::CompletingRebalance
@@ -109,8 +116,10 @@ impl Group {
             Phase::PreparingRebalance | Phase::CompletingRebalance | Phase::Stable => {
                 Err(GroupError::NonEmpty)
             }
-            Phase::Consumer if !self.readers.is_empty() => Err(GroupError::NonEmpty),
-            Phase::Empty | Phase::Consumer => {
+            Phase::Consumer | Phase::Streams if self.member_count() > 0 => {
+                Err(GroupError::NonEmpty)
+            }
+            Phase::Empty | Phase::Consumer | Phase::Streams => {
                 self.retire(effects, now, Some(origin));
                 Ok(())
             }
@@ -128,6 +137,7 @@ impl Group {
             self.generation = self.readers.epoch();
             self.readers.forget_group();
         }
+        self.end_streams(effects);
         self.enter(Phase::Dead, now.wall);
         let mut records: Vec<_> = self
             .offsets
@@ -159,7 +169,7 @@ impl Group {
     ) -> Result<(), GroupError> {
         match self.phase {
             Phase::Dead => return Err(GroupError::NotFound),
-            Phase::Empty | Phase::Consumer => {}
+            Phase::Empty | Phase::Consumer | Phase::Streams => {}
             Phase::PreparingRebalance | Phase::CompletingRebalance | Phase::Stable => {
                 if self.protocol_type != CONSUMER_PROTOCOL_TYPE {
                     return Err(GroupError::NonEmpty);
@@ -210,7 +220,7 @@ impl Group {
         };
         // With members, a subscription that cannot be read counts as one to everything.
         let is_subscribed = match self.phase {
-            Phase::Consumer => self.readers.reads(&topic),
+            Phase::Consumer | Phase::Streams => self.assigns(&topic),
             _ => {
                 !self.members.is_empty() && subscribed.is_none_or(|topics| topics.contains(&topic))
             }

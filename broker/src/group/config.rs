@@ -28,6 +28,12 @@ pub(super) const GROUP_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// many groups of moderate size would take any memory there is.
 pub(super) const HELD_BYTES_MAX: usize = 512 * 1024 * 1024;
 
+/// Bytes that the topology of a streams group may hold in memory: about 3,000 state stores.
+pub(super) const TOPOLOGY_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// Internal topics that one heartbeat creates, as many as one Metadata request. The next heartbeat goes on.
+pub(super) const TOPICS_PER_HEARTBEAT_MAX: usize = 1_000;
+
 /// A new member whose join is parked longer than this is dropped: its client is likely gone.
 pub(super) const NEW_MEMBER_TIMEOUT: Duration = Duration::from_mins(5);
 
@@ -50,7 +56,7 @@ pub struct GroupConfig {
     pub session_timeout_max_ms: u32,
     /// How long the first rebalance of an empty group waits for more members.
     pub initial_rebalance_delay: Duration,
-    /// How long a member of the consumer protocol may be silent.
+    /// How long a member of the consumer or streams protocol may be silent.
     pub reader_session: Duration,
     /// How often it is to come, ms.
     pub reader_interval_ms: u32,

@@ -64,7 +64,7 @@ pub enum Write {
     },
     /// The group became empty; nobody waits.
     Emptied,
-    /// What changed among the members of the consumer protocol. Answers wait in the group.
+    /// What changed among the members of the consumer or streams protocol. Answers wait in the group.
     Readers {
         /// Group.
         group: String,
@@ -127,7 +127,7 @@ pub enum TimerKey {
         /// Group.
         group: String,
     },
-    /// Until when a member of the consumer protocol must have done what it was told.
+    /// Until when a member of the consumer or streams protocol must have done what it was told.
     Overdue {
         /// Group.
         group: String,

@@ -76,7 +76,7 @@ impl Group {
     fn is_idle(&self) -> bool {
         match self.phase {
             Phase::Empty => true,
-            Phase::Consumer => self.readers.is_empty(),
+            Phase::Consumer | Phase::Streams => self.member_count() == 0,
             Phase::PreparingRebalance
             | Phase::CompletingRebalance
             | Phase::Stable
@@ -96,7 +96,7 @@ impl Group {
     fn expired(&self, retention: Duration, now: Timestamp) -> BTreeSet<OffsetKey> {
         let is_simple = self.protocol_type.is_empty();
         let subscribed = match self.phase {
-            Phase::Empty | Phase::Consumer => Some(BTreeSet::new()),
+            Phase::Empty | Phase::Consumer | Phase::Streams => Some(BTreeSet::new()),
             Phase::Stable => self.subscribed(),
             Phase::PreparingRebalance | Phase::CompletingRebalance | Phase::Dead => None,
         };
@@ -105,9 +105,12 @@ impl Group {
         };
         let needed_until = |value: &OffsetValue| match self.phase {
             Phase::Empty if !is_simple => value.committed_at.max(self.since),
-            Phase::Consumer if self.readers.is_empty() => value.committed_at.max(self.since),
+            Phase::Consumer | Phase::Streams if self.is_idle() => {
+                value.committed_at.max(self.since)
+            }
             Phase::Empty
             | Phase::Consumer
+            | Phase::Streams
             | Phase::Stable
             | Phase::PreparingRebalance
             | Phase::CompletingRebalance
@@ -118,7 +121,7 @@ impl Group {
             .filter(|(topic, _, value)| {
                 is_older(needed_until(value), retention, now)
                     && !subscribed.contains(*topic)
-                    && !self.readers.reads(topic)
+                    && !self.assigns(topic)
             })
             .map(|(topic, partition, _)| OffsetKey {
                 topic: topic.to_owned(),

@@ -167,7 +167,7 @@ impl Group {
                 self.park_join(effects, &id, origin);
                 self.prepare_rebalance(effects, now);
             }
-            Phase::Empty | Phase::Consumer | Phase::Dead => {
+            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Dead => {
                 return Err(GroupError::UnknownMember);
             }
         }
@@ -266,7 +266,7 @@ impl Group {
             Phase::Empty | Phase::CompletingRebalance | Phase::Stable => {
                 self.prepare_rebalance(effects, now);
             }
-            Phase::Consumer | Phase::Dead => {}
+            Phase::Consumer | Phase::Streams | Phase::Dead => {}
         }
     }
 
@@ -336,7 +336,7 @@ impl Group {
             }
             Phase::Stable | Phase::CompletingRebalance => self.prepare_rebalance(effects, now),
             Phase::PreparingRebalance => self.try_complete_join(effects, now),
-            Phase::Empty | Phase::Consumer | Phase::Dead => {}
+            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Dead => {}
         }
     }
 

@@ -18,6 +18,7 @@ use super::readers::Loaded;
 use super::readers::records::Part;
 use super::records::{self, GroupValue, MemberValue, OffsetValue, RecordError, RecordKey};
 use super::state::{Group, Member, Phase};
+use super::streams;
 use crate::coordinator::{Deadline, Replayed, Topics, WriteId};
 
 /// What was read so far.
@@ -31,6 +32,8 @@ pub(super) struct Loading {
     groups: BTreeMap<String, (GroupValue, Timestamp)>,
     /// Members of the consumer protocol, by group.
     readers: BTreeMap<String, Loaded>,
+    /// Streams groups.
+    streams: BTreeMap<String, streams::Loaded>,
     /// Topics that were deleted meanwhile.
     pub deleted_topics: BTreeSet<String>,
 }
@@ -88,6 +91,13 @@ impl Loading {
                     }
                 }
             },
+            RecordKey::Readers {
+                group,
+                part: Part::Streams(piece),
+            } => {
+                let loaded = self.streams.entry(group).or_default();
+                loaded.replay(piece, value, timestamp)?;
+            }
             RecordKey::Readers { group, part } => {
                 let is_group = value.is_some() && part == Part::Epoch;
                 let loaded = self.readers.entry(group.clone()).or_default();
@@ -154,6 +164,7 @@ impl Loading {
         effects: &mut Effects,
         now: Now,
         partition: TopicPartition,
+        topics: &dyn Topics,
     ) -> Vec<Group> {
         let mut undecided = BTreeMap::<String, Vec<(ProducerId, OffsetKey, Offset)>>::new();
         for (producer, held) in std::mem::take(&mut self.undecided) {
@@ -163,8 +174,9 @@ impl Loading {
             }
         }
         self.readers.retain(|_, loaded| !loaded.is_nothing());
+        self.streams.retain(|_, loaded| !loaded.is_nothing());
         let names = self.offsets.keys().chain(self.groups.keys());
-        let names = names.chain(self.readers.keys());
+        let names = names.chain(self.readers.keys()).chain(self.streams.keys());
         let names: BTreeSet<String> = names.chain(undecided.keys()).cloned().collect();
         let mut groups = Vec::with_capacity(names.len());
         for name in names {
@@ -174,6 +186,9 @@ impl Loading {
             }
             if let Some(loaded) = self.readers.remove(&group.name) {
                 loaded.restore(&mut group, effects, now);
+            }
+            if let Some(loaded) = self.streams.remove(&group.name) {
+                loaded.restore(&mut group, effects, (now, topics));
             }
             for (key, (value, write)) in self.offsets.remove(&group.name).unwrap_or_default() {
                 group.offsets.apply(key, value, write);

@@ -364,6 +364,9 @@ impl Group {
             // Old clients commit in a transaction without saying who reads; the epoch of the producer keeps others out.
             return Ok(());
         }
+        if let Some(streams) = &self.streams {
+            return streams.admit_commit(key);
+        }
         match self.phase {
             Phase::Dead => return Err(GroupError::NotAvailable),
             Phase::Empty if key.generation.is_none() => return Ok(()),
@@ -371,7 +374,8 @@ impl Group {
             Phase::Empty
             | Phase::PreparingRebalance
             | Phase::CompletingRebalance
-            | Phase::Stable => {}
+            | Phase::Stable
+            | Phase::Streams => {}
         }
         self.validate_member(&key.member, key.instance.as_deref())?;
         if key.generation != Some(self.generation) {
@@ -444,6 +448,9 @@ pub(super) fn fetch_committed(
 ) -> Result<CommittedOffsets, GroupError> {
     if let Some(group) = group.filter(|group| group.phase == Phase::Consumer) {
         group.admit_query(&query)?;
+    }
+    if let Some(streams) = group.and_then(|group| group.streams.as_ref()) {
+        streams.admit_query(&query)?;
     }
     let is_unstable = |name: &str, partition| {
         let group = group.filter(|_| query.requires_stable);

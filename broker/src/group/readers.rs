@@ -14,7 +14,7 @@ mod convert;
 mod keep;
 mod load;
 mod pattern;
-mod reconcile;
+pub(super) mod reconcile;
 pub(super) mod records;
 mod room;
 mod subscriptions;
@@ -34,6 +34,7 @@ use reconcile::Standing;
 use records::Part;
 use subscriptions::{Found, Share, Subscriptions};
 
+pub(super) use beat::hash_of;
 pub(super) use load::Loaded;
 
 /// Bytes of a member besides its texts and its partitions.
@@ -234,14 +235,14 @@ impl Readers {
     }
 }
 
-fn session_key(group: &str, member: &str) -> TimerKey {
+pub(super) fn session_key(group: &str, member: &str) -> TimerKey {
     TimerKey::Session {
         group: group.to_owned(),
         member: member.to_owned(),
     }
 }
 
-fn overdue_key(group: &str, member: &str) -> TimerKey {
+pub(super) fn overdue_key(group: &str, member: &str) -> TimerKey {
     TimerKey::Overdue {
         group: group.to_owned(),
         member: member.to_owned(),

@@ -45,7 +45,7 @@ pub(super) enum RecordKey {
         /// Group.
         group: String,
     },
-    /// A part of a group of the consumer protocol.
+    /// A part of a group of the consumer or streams protocol.
     Readers {
         /// Group.
         group: String,
@@ -182,7 +182,7 @@ pub(super) fn decode_key(bytes: &[u8]) -> Result<RecordKey, RecordError> {
             .text()
             .map(|group| RecordKey::Group { group })
             .ok_or(RecordError::Malformed),
-        version @ (3 | 5..=8) => Part::read(version, &mut reader)
+        version @ (3 | 5..=8 | 17 | 19..=23) => Part::read(version, &mut reader)
             .map(|(group, part)| RecordKey::Readers { group, part })
             .ok_or(RecordError::Malformed),
         version => Err(RecordError::UnknownVersion(version)),

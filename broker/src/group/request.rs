@@ -39,7 +39,14 @@ impl Groups {
                 if group.phase == Phase::Consumer && group.readers.is_empty() {
                     group.become_classic(effects, place.now, topics);
                 }
+                if group.phase == Phase::Streams && group.member_count() == 0 {
+                    group.end_streams(effects);
+                    group.write_readers(effects);
+                }
                 match group.phase {
+                    Phase::Streams => {
+                        refuse_join(effects, place.origin, GroupError::InconsistentProtocol, "")
+                    }
                     Phase::Consumer => group.join_readers(effects, place, join, topics),
                     _ => group.join(effects, place.now, place.origin, join),
                 }
@@ -107,6 +114,7 @@ impl Groups {
                 group.answer_written(effects, origin, GroupReply::Left(Ok(results)));
                 return group.settle(effects);
             }
+            Some(group) if group.phase == Phase::Streams => Err(GroupError::UnknownMember),
             Some(group) => {
                 let result = group.leave(&mut self.effects, now, &leave.members);
                 group.settle(&mut self.effects);
@@ -141,10 +149,13 @@ impl Groups {
                 .reply(origin, GroupReply::OffsetsCommitted(results));
             return;
         }
-        if let Some(group) = self.groups.get(&key.group)
-            && group.phase == Phase::Consumer
-        {
-            group.keep_own(&key, &mut plan);
+        match self.groups.get(&key.group) {
+            Some(Group {
+                streams: Some(streams),
+                ..
+            }) => streams.keep_own(&key, &mut plan),
+            Some(group) if group.phase == Phase::Consumer => group.keep_own(&key, &mut plan),
+            Some(_) | None => {}
         }
         if plan.offsets.is_empty() {
             self.effects

@@ -20,6 +20,7 @@ use super::effects::{Effects, TimerKey};
 use super::offsets::OffsetTable;
 use super::readers::Readers;
 use super::records::{self, GroupValue, MemberValue};
+use super::streams::Streams;
 use super::subscription::{CONSUMER_PROTOCOL_TYPE, subscribed_topics};
 use crate::coordinator::{Deadline, Record};
 
@@ -33,7 +34,7 @@ model::transitions! {
     /// Life of a group.  spec: kafka.md 4.8
     pub enum Phase {
         /// No members.
-        Empty => [PreparingRebalance, Consumer, Dead],
+        Empty => [PreparingRebalance, Consumer, Streams, Dead],
         /// Members are joining.
         PreparingRebalance => [CompletingRebalance, Empty, Consumer],
         /// Members wait for the leader's assignment.
@@ -42,6 +43,8 @@ model::transitions! {
         Stable => [PreparingRebalance, Consumer],
         /// The broker assigns to its members, if it has any; `readers` knows them.  spec: KIP-848
         Consumer => [Empty, Stable, Dead],
+        /// The broker assigns tasks to its members, if it has any; `streams` knows them.  spec: KIP-1071
+        Streams => [Empty],
         /// Its tombstones are being written; back to `Empty` if that fails.
         Dead => [Empty],
     }
@@ -163,6 +166,8 @@ pub(super) struct Group {
     pub expiry: Deadline,
     /// Members of the consumer protocol.
     pub readers: Readers,
+    /// Topology and members of a streams group. Its batches and waiting answers are kept by `readers`.
+    pub streams: Option<Box<Streams>>,
     /// Committed offsets.
     pub offsets: OffsetTable,
     /// Sum of the members' weights.
@@ -195,6 +200,7 @@ impl Group {
             sync_phase: Deadline::default(),
             expiry: Deadline::default(),
             readers: Readers::default(),
+            streams: None,
             offsets: OffsetTable::default(),
             members_bytes: 0,
             counted: 0,
@@ -211,7 +217,8 @@ impl Group {
     /// Bytes this group holds.
     pub(super) fn holds(&self) -> usize {
         let given_out = MEMBER_BYTES * self.pending.len();
-        let members = self.members_bytes + given_out + self.readers.bytes();
+        let streams = self.streams.as_deref().map_or(0, Streams::bytes);
+        let members = self.members_bytes + given_out + self.readers.bytes() + streams;
         GROUP_BYTES + self.name.len() + members + self.offsets.bytes()
     }
 
@@ -237,13 +244,24 @@ impl Group {
             Phase::CompletingRebalance => GroupState::CompletingRebalance,
             Phase::Stable => GroupState::Stable,
             Phase::Consumer => self.readers.state(),
+            Phase::Streams => self
+                .streams
+                .as_deref()
+                .map_or(GroupState::Empty, Streams::state),
             Phase::Dead => GroupState::Dead,
         }
     }
 
-    /// How many members it has, of either protocol.
+    /// How many members it has, of any protocol.
     pub(super) fn member_count(&self) -> usize {
-        self.members.len() + self.readers.len()
+        let threads = self.streams.as_deref().map_or(0, Streams::len);
+        self.members.len() + self.readers.len() + threads
+    }
+
+    /// Whether the broker may have told a member to read this topic.
+    pub(super) fn assigns(&self, topic: &str) -> bool {
+        let streams = self.streams.as_ref();
+        self.readers.reads(topic) || streams.is_some_and(|streams| streams.reads(topic))
     }
 
     /// Moves to another phase.

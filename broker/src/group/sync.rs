@@ -43,7 +43,11 @@ impl Group {
                 let synced = self.synced(&id);
                 effects.reply(origin, GroupReply::Synced(Ok(synced)));
             }
-            Phase::PreparingRebalance | Phase::Empty | Phase::Consumer | Phase::Dead => {}
+            Phase::PreparingRebalance
+            | Phase::Empty
+            | Phase::Consumer
+            | Phase::Streams
+            | Phase::Dead => {}
         }
     }
 
@@ -66,7 +70,9 @@ impl Group {
         match self.phase {
             Phase::PreparingRebalance => Err(GroupError::RebalanceInProgress),
             Phase::CompletingRebalance | Phase::Stable => Ok(()),
-            Phase::Empty | Phase::Consumer | Phase::Dead => Err(GroupError::UnknownMember),
+            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Dead => {
+                Err(GroupError::UnknownMember)
+            }
         }
     }
 
@@ -184,7 +190,9 @@ impl Group {
         match self.phase {
             Phase::PreparingRebalance => Err(GroupError::RebalanceInProgress),
             Phase::CompletingRebalance | Phase::Stable => Ok(()),
-            Phase::Empty | Phase::Consumer | Phase::Dead => Err(GroupError::UnknownMember),
+            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Dead => {
+                Err(GroupError::UnknownMember)
+            }
         }
     }
 }

@@ -19,6 +19,8 @@ mod readers_moves;
 mod readers_random;
 mod room;
 mod statics;
+pub(super) mod streams;
+mod streams_random;
 mod sync;
 mod timers;
 
@@ -58,17 +60,20 @@ pub(super) enum Disk {
     Stalls,
 }
 
-/// Topics `orders` (id 1, four partitions) and `bills` (id 2, one partition).
+/// Topics `orders` (id 1, four partitions) and `bills` (id 2, one partition), and the configs of every group.
 #[derive(Clone, Debug)]
-pub(super) struct Catalog(pub(super) BTreeMap<String, (TopicId, u32)>);
+pub(super) struct Catalog(
+    pub(super) BTreeMap<String, (TopicId, u32)>,
+    pub(super) BTreeMap<&'static str, &'static str>,
+);
 
 impl Default for Catalog {
     fn default() -> Self {
         let id = |byte| TopicId::from_bytes([byte; 16]);
-        Self(BTreeMap::from([
-            ("orders".into(), (id(1), 4)),
-            ("bills".into(), (id(2), 1)),
-        ]))
+        Self(
+            BTreeMap::from([("orders".into(), (id(1), 4)), ("bills".into(), (id(2), 1))]),
+            BTreeMap::new(),
+        )
     }
 }
 
@@ -84,6 +89,10 @@ impl Topics for Catalog {
 
     fn keeper_of(&self, _group: &str) -> Option<(String, PartitionId)> {
         None
+    }
+
+    fn group_config(&self, _group: &str, key: &str) -> Option<&str> {
+        self.1.get(key).copied()
     }
 
     fn version(&self) -> TopicsVersion {

@@ -142,7 +142,7 @@ impl Groups {
                     && group.phase == Phase::Dead
                 {
                     group.enter(Phase::Empty, now.wall);
-                    group.readers.remember(parts);
+                    group.readers.remember(parts.iter().cloned());
                 }
                 self.answer_failed(then, GroupError::Storage);
             }
@@ -259,6 +259,7 @@ impl Group {
     pub(super) fn abandon(mut self, effects: &mut Effects) {
         self.let_go(effects);
         self.abandon_readers(effects);
+        self.end_streams(effects);
         let ids: Vec<String> = self.members.keys().cloned().collect();
         for id in ids {
             if let Some(mut member) = self.remove(effects, &id) {

@@ -13,7 +13,7 @@ use model::time::Now;
 
 use super::Shard;
 use super::proposals::Pending;
-use crate::coordinator::{Output, Pace, Place, Topics, TopicsVersion, WriteId, batch_of};
+use crate::coordinator::{Output, Place, Topics, TopicsVersion, WriteId, batch_of};
 use crate::metadata::{
     Image, MetadataCommand, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, group_partition, plan_create_all,
     transactions_topic,
@@ -35,12 +35,8 @@ impl Topics for ImageTopics<'_> {
         (count > 0).then(|| (topic.name.clone(), group_partition(group, count)))
     }
 
-    fn pace_of(&self, group: &str) -> Pace {
-        let of = |key| self.0.group_config(group, key)?.parse().ok();
-        Pace {
-            interval_ms: of("consumer.heartbeat.interval.ms"),
-            session_ms: of("consumer.session.timeout.ms"),
-        }
+    fn group_config(&self, group: &str, key: &str) -> Option<&str> {
+        self.0.group_config(group, key)
     }
 
     fn version(&self) -> TopicsVersion {

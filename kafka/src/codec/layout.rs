@@ -108,7 +108,8 @@ pub(super) const fn of(key: ApiKey) -> &'static [Field] {
         ApiKey::GetTelemetrySubscriptions => GET_TELEMETRY_SUBSCRIPTIONS,
         ApiKey::PushTelemetry => PUSH_TELEMETRY,
         ApiKey::ConsumerGroupHeartbeat => CONSUMER_GROUP_HEARTBEAT,
-        ApiKey::ConsumerGroupDescribe => CONSUMER_GROUP_DESCRIBE,
+        ApiKey::ConsumerGroupDescribe | ApiKey::StreamsGroupDescribe => CONSUMER_GROUP_DESCRIBE,
+        ApiKey::StreamsGroupHeartbeat => STREAMS_GROUP_HEARTBEAT,
         ApiKey::ListConfigResources => LIST_CONFIG_RESOURCES,
         ApiKey::DescribeTopicPartitions => DESCRIBE_TOPIC_PARTITIONS,
         ApiKey::SaslHandshake => SASL_HANDSHAKE,
@@ -206,6 +207,47 @@ const CONSUMER_GROUP_HEARTBEAT: &[Field] = &[
 const CONSUMER_GROUP_DESCRIBE: &[Field] = &[
     always(List(&Text)), // group_ids
     always(Flag),        // include_authorized_operations
+];
+
+const KEYS_AND_VALUES: Field = always(Structs(&[always(Text), always(Text)]));
+const TASK_IDS: Field = always(Structs(&[always(Text), always(List(&INT32))]));
+const TASK_OFFSETS: Field = always(Structs(&[always(Text), always(INT32), always(INT64)]));
+
+const INTERNAL_TOPICS: Field = always(Structs(&[
+    always(Text),    // name
+    always(INT32),   // partitions
+    always(INT16),   // replication_factor
+    KEYS_AND_VALUES, // topic_configs
+]));
+
+const SUBTOPOLOGIES: Field = always(Structs(&[
+    always(Text),                                // subtopology_id
+    always(List(&Text)),                         // source_topics
+    always(List(&Text)),                         // source_topic_regex
+    INTERNAL_TOPICS,                             // state_changelog_topics
+    always(List(&Text)),                         // repartition_sink_topics
+    INTERNAL_TOPICS,                             // repartition_source_topics
+    always(Structs(&[always(List(&INT16)); 3])), // copartition_groups
+]));
+
+const STREAMS_GROUP_HEARTBEAT: &[Field] = &[
+    always(Text),                                   // group_id
+    always(Text),                                   // member_id
+    always(INT32),                                  // member_epoch
+    always(INT32),                                  // endpoint_information_epoch
+    always(Text),                                   // instance_id
+    always(Text),                                   // rack_id
+    always(INT32),                                  // rebalance_timeout_ms
+    always(Maybe(&[always(INT32), SUBTOPOLOGIES])), // topology
+    TASK_IDS,                                       // active_tasks
+    TASK_IDS,                                       // standby_tasks
+    TASK_IDS,                                       // warmup_tasks
+    always(Text),                                   // process_id
+    always(Maybe(&[always(Text), always(INT16)])),  // user_endpoint
+    KEYS_AND_VALUES,                                // client_tags
+    TASK_OFFSETS,                                   // task_offsets
+    TASK_OFFSETS,                                   // task_end_offsets
+    always(Flag),                                   // shutdown_application
 ];
 
 const OFFSET_FETCH: &[Field] = &[

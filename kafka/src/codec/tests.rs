@@ -680,6 +680,8 @@ fn the_generated_codec_covers_every_served_version() {
         PushTelemetryRequest,
         ConsumerGroupHeartbeatRequest,
         ConsumerGroupDescribeRequest,
+        StreamsGroupHeartbeatRequest,
+        StreamsGroupDescribeRequest,
         ListConfigResourcesRequest,
         DescribeTopicPartitionsRequest,
         SaslHandshakeRequest,

@@ -23,9 +23,9 @@ use crate::gather::{Call, FanOut, Step};
 /// First version that tells members of the classic protocol apart.
 const FIRST_WITH_TYPE: i16 = 1;
 /// Epoch of a static member that is away.
-const AWAY: i32 = -2;
+pub(super) const AWAY: i32 = -2;
 
-type Outcome = Result<GroupView, GroupError>;
+pub(super) type Outcome = Result<GroupView, GroupError>;
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
     let body: ConsumerGroupDescribeRequest = call.decode(request)?;
@@ -52,7 +52,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     })
 }
 
-fn take(reply: Reply) -> Option<Outcome> {
+pub(super) fn take(reply: Reply) -> Option<Outcome> {
     let Reply::Group(GroupReply::Described(result)) = reply else {
         return None;
     };

@@ -23,11 +23,11 @@ use crate::gather::{self, Call, Response, Step};
 /// First version whose clients choose the member id.
 const FIRST_WITH_OWN_ID: i16 = 1;
 /// Epoch of a member that joins.
-const JOINS: i32 = 0;
+pub(super) const JOINS: i32 = 0;
 /// Epoch of a member that leaves.
 const LEAVES: i32 = -1;
 /// Epoch of a static member that comes back.
-const PAUSES: i32 = -2;
+pub(super) const PAUSES: i32 = -2;
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
     let client_id = request.client_id().into_owned();
@@ -96,16 +96,20 @@ fn check(body: &ConsumerGroupHeartbeatRequest, version: i16) -> Result<(), &'sta
     }
 }
 
-fn beat(call: &Call<'_>, body: ConsumerGroupHeartbeatRequest, client_id: String) -> Beat {
-    let wish = match (body.member_epoch, values::generation(body.member_epoch)) {
+/// What a member epoch asks for.
+pub(super) fn wish(epoch: i32) -> Wish {
+    match (epoch, values::generation(epoch)) {
         (JOINS, _) => Wish::Join,
         (PAUSES, _) => Wish::Pause,
         (_, Some(epoch)) => Wish::Stay(epoch),
         (_, None) => Wish::Leave,
-    };
+    }
+}
+
+fn beat(call: &Call<'_>, body: ConsumerGroupHeartbeatRequest, client_id: String) -> Beat {
     let topics = body.subscribed_topic_names.as_ref();
     Beat {
-        wish,
+        wish: wish(body.member_epoch),
         group: values::text(&body.group_id),
         member: values::text(&body.member_id),
         instance: values::optional_text(body.instance_id.as_ref()),

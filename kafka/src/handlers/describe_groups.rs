@@ -60,7 +60,13 @@ fn take(reply: Reply) -> Option<Outcome> {
 fn entry(outcome: Outcome, version: i16) -> DescribedGroup {
     match outcome {
         // One of the consumer protocol has a request of its own.
-        Ok(view) if view.state == GroupState::Dead || view.readers.is_some() => unknown(version),
+        Ok(view)
+            if view.state == GroupState::Dead
+                || view.readers.is_some()
+                || view.streams.is_some() =>
+        {
+            unknown(version)
+        }
         Err(GroupError::NotFound) => unknown(version),
         Ok(view) => known(view),
         Err(error) => build!(DescribedGroup {

@@ -14,6 +14,7 @@ mod hostile;
 mod offsets;
 mod quorum;
 mod quotas;
+mod streams_groups;
 mod telemetry;
 mod topics;
 mod transactions;

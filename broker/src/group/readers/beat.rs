@@ -605,7 +605,9 @@ fn replace<T: PartialEq>(old: &mut T, new: Option<T>) -> bool {
 }
 
 /// FNV-1a over names, ids and partitions.
-fn hash_of<'a>(topics: impl Iterator<Item = (&'a String, &'a (TopicId, u32))>) -> u64 {
+pub(in crate::group) fn hash_of<'a>(
+    topics: impl Iterator<Item = (&'a String, &'a (TopicId, u32))>,
+) -> u64 {
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
     for (name, (id, partitions)) in topics {
         let bytes = name.as_bytes().iter().chain(id.as_bytes());

@@ -27,6 +27,7 @@ impl Group {
     pub(super) const fn check_managed(&self) -> Result<(), GroupError> {
         match self.phase {
             Phase::Consumer => Ok(()),
+            Phase::Streams => Err(GroupError::OtherProtocol),
             Phase::Dead => Err(GroupError::NotAvailable),
             Phase::Empty
             | Phase::PreparingRebalance
@@ -47,6 +48,7 @@ impl Group {
     ) -> Result<(), GroupError> {
         match self.phase {
             Phase::Consumer => return Ok(()),
+            Phase::Streams => return Err(GroupError::OtherProtocol),
             Phase::Dead => return Err(GroupError::NotAvailable),
             Phase::Empty
             | Phase::PreparingRebalance
@@ -121,7 +123,7 @@ impl Group {
     }
 
     /// Takes the classic members out; whoever waits is told to come again.
-    fn dissolve(&mut self, effects: &mut Effects) {
+    pub(in crate::group) fn dissolve(&mut self, effects: &mut Effects) {
         let ids: Vec<String> = self.members.keys().cloned().collect();
         for id in ids {
             if let Some(mut member) = self.remove(effects, &id) {

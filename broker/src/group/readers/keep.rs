@@ -26,6 +26,9 @@ impl Group {
             return;
         }
         let mut parts = std::mem::take(&mut self.readers.unwritten);
+        if let Some(streams) = &mut self.streams {
+            parts.extend(streams.take_changed().into_iter().map(Part::Streams));
+        }
         if self.is_assigning && parts.remove(&Part::Classic) {
             // A record with new assignments is on its way: one with those of now must not follow it.
             self.readers.unwritten.insert(Part::Classic);
@@ -44,11 +47,17 @@ impl Group {
 
     /// What the log is to say of a part now: nothing if it is gone.
     fn record_of(&self, part: &Part) -> Record {
+        if let (Part::Streams(piece), Some(streams)) = (part, &self.streams) {
+            return Record {
+                value: streams.value(piece),
+                ..records::tombstone(&self.name, part)
+            };
+        }
         let is_managed = self.phase == Phase::Consumer;
         if *part != Part::Classic {
             return records::record(&self.name, part, (&self.readers, is_managed));
         }
-        match is_managed {
+        match is_managed || self.phase == Phase::Streams {
             true => group_tombstone(&self.name),
             false => self.record(None),
         }
@@ -81,6 +90,12 @@ impl Group {
     pub(in crate::group) fn readers_refused(&mut self, effects: &mut Effects, write: WriteId) {
         let parts = self.readers.writes.remove(&write);
         self.readers.unwritten.extend(parts.unwrap_or_default());
+        if let Some(streams) = &mut self.streams {
+            let waiting = self.readers.waiting.iter();
+            for id in waiting.filter_map(|(_, _, reply)| told(reply)) {
+                streams.excuse(id);
+            }
+        }
         self.readers
             .refuse_waiting(effects, GroupError::NotAvailable);
     }
@@ -122,12 +137,12 @@ impl Readers {
     }
 
     /// What could not be written is written with the next batch.
-    pub(in crate::group) fn remember(&mut self, parts: &BTreeSet<Part>) {
-        self.unwritten.extend(parts.iter().cloned());
+    pub(in crate::group) fn remember(&mut self, parts: impl IntoIterator<Item = Part>) {
+        self.unwritten.extend(parts);
     }
 
     /// Whether a member waits for an answer.
-    pub(super) fn has_answer_for(&self, id: &str) -> bool {
+    pub(in crate::group) fn has_answer_for(&self, id: &str) -> bool {
         let mut waiting = self.waiting.iter();
         waiting.any(|(_, _, reply)| told(reply) == Some(id))
     }
@@ -148,6 +163,7 @@ impl Readers {
 fn told(reply: &GroupReply) -> Option<&str> {
     match reply {
         GroupReply::Beaten(Ok(beaten)) => Some(&beaten.member),
+        GroupReply::StreamsBeaten(Ok(beaten)) => Some(&beaten.member),
         GroupReply::Joined(Ok(joined)) => Some(&joined.member),
         _ => None,
     }
@@ -161,6 +177,7 @@ fn refused(reply: GroupReply, error: GroupError) -> GroupReply {
             error,
             member: joined.member,
         })),
+        GroupReply::StreamsBeaten(Ok(_)) => GroupReply::StreamsBeaten(Err(error.into())),
         GroupReply::Synced(Ok(_)) => GroupReply::Synced(Err(error)),
         GroupReply::Left(Ok(_)) => GroupReply::Left(Err(error)),
         other => other,

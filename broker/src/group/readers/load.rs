@@ -45,7 +45,7 @@ impl Loaded {
     ) -> Result<(), RecordError> {
         self.changed = self.changed.max(timestamp);
         match &part {
-            Part::Classic => {}
+            Part::Classic | Part::Streams(_) => {}
             Part::Epoch => self.epoch = value.map(records::epoch).transpose()?,
             Part::TargetEpoch => {
                 let epoch = value.map(records::epoch).transpose()?;

@@ -14,7 +14,7 @@ pub(super) type Held = BTreeMap<TopicPartition, Generation>;
 
 /// How far a member is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Progress {
+pub(in crate::group) enum Progress {
     /// It reads all that it is to read.
     #[default]
     Stable,
@@ -26,7 +26,7 @@ pub(super) enum Progress {
 
 /// Whether a member is there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Presence {
+pub(in crate::group) enum Presence {
     /// It is.
     #[default]
     Here,

@@ -20,13 +20,14 @@ use crate::coordinator::wire::{
     Reader as Fields, RecordError, put_compact_text, put_text, put_varint,
 };
 use crate::group::effects::TimerKey;
+use crate::group::streams::records::Piece;
 
 /// Version of every value: the first, in the flexible form.
-const VALUE_VERSION: i16 = 0;
+pub(in crate::group) const VALUE_VERSION: i16 = 0;
 /// Epoch of a static member that is away.
-const AWAY: i32 = -2;
+pub(in crate::group) const AWAY: i32 = -2;
 /// Tagged field: hash of the topics, protocols of a classic member, epochs of partitions.
-const FIRST_TAG: u32 = 0;
+pub(in crate::group) const FIRST_TAG: u32 = 0;
 
 /// One record of a group.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,6 +44,8 @@ pub enum Part {
     Target(String),
     /// Where a member stands.
     Standing(String),
+    /// A record of a streams group.
+    Streams(Piece),
 }
 
 impl Part {
@@ -55,6 +58,7 @@ impl Part {
             Self::TargetEpoch => 6,
             Self::Target(_) => 7,
             Self::Standing(_) => 8,
+            Self::Streams(piece) => piece.key_version(),
         }
     }
 
@@ -67,7 +71,7 @@ impl Part {
             6 => Self::TargetEpoch,
             7 => Self::Target(fields.text()?),
             8 => Self::Standing(fields.text()?),
-            _ => return None,
+            _ => Self::Streams(Piece::read(version, fields)?),
         };
         Some((group, part))
     }
@@ -88,6 +92,11 @@ pub(super) fn tombstone(group: &str, part: &Part) -> Record {
     match part {
         Part::Classic | Part::Epoch | Part::TargetEpoch => {}
         Part::Member(id) | Part::Target(id) | Part::Standing(id) => put_text(&mut key, id),
+        Part::Streams(piece) => {
+            if let Some(id) = piece.member() {
+                put_text(&mut key, id);
+            }
+        }
     }
     Record {
         key: key.freeze(),
@@ -101,7 +110,7 @@ pub(super) fn record(group: &str, part: &Part, (readers, is_managed): (&Readers,
     out.put_i16(VALUE_VERSION);
     let member = |id: &String| readers.members.get(id).filter(|_| is_managed);
     let is_there = match part {
-        Part::Classic => false,
+        Part::Classic | Part::Streams(_) => false,
         Part::Epoch => {
             put_epoch(&mut out, readers.epoch);
             put_varint(&mut out, 1);
@@ -129,22 +138,22 @@ pub(super) fn record(group: &str, part: &Part, (readers, is_managed): (&Readers,
     Record { key, value }
 }
 
-fn put_epoch(out: &mut BytesMut, epoch: Generation) {
+pub(in crate::group) fn put_epoch(out: &mut BytesMut, epoch: Generation) {
     out.put_i32(i32::try_from(epoch.get()).unwrap_or(i32::MAX));
 }
 
-fn put_tag(out: &mut BytesMut, bytes: &[u8]) {
+pub(in crate::group) fn put_tag(out: &mut BytesMut, bytes: &[u8]) {
     put_varint(out, FIRST_TAG);
     put_count(out, bytes.len());
     out.put_slice(bytes);
 }
 
 /// A number of things, as it is.
-fn put_count(out: &mut BytesMut, count: usize) {
+pub(in crate::group) fn put_count(out: &mut BytesMut, count: usize) {
     put_varint(out, u32::try_from(count).unwrap_or(u32::MAX));
 }
 
-fn put_optional(out: &mut BytesMut, text: Option<&str>) {
+pub(in crate::group) fn put_optional(out: &mut BytesMut, text: Option<&str>) {
     match text {
         Some(text) => put_compact_text(out, text),
         None => put_varint(out, 0),
@@ -248,7 +257,7 @@ fn put_standing(out: &mut BytesMut, standing: &Standing) {
 ///
 /// # Errors
 /// It has another version, or none.
-fn fields(bytes: &[u8]) -> Result<Fields<'_>, RecordError> {
+pub(in crate::group) fn fields(bytes: &[u8]) -> Result<Fields<'_>, RecordError> {
     Fields::of_value(bytes, VALUE_VERSION).map(|(fields, _)| fields)
 }
 
@@ -302,7 +311,7 @@ pub(super) fn standing(bytes: &[u8]) -> Result<Standing, RecordError> {
     read_standing(&mut fields).ok_or(RecordError::Malformed)
 }
 
-fn generation(number: i32) -> Option<Generation> {
+pub(in crate::group) fn generation(number: i32) -> Option<Generation> {
     u32::try_from(number).ok().map(Generation::new)
 }
 
@@ -399,7 +408,7 @@ fn read_held(fields: &mut Fields<'_>) -> Option<Held> {
     Some(held)
 }
 
-fn read_epochs(bytes: &[u8]) -> Option<Vec<Generation>> {
+pub(in crate::group) fn read_epochs(bytes: &[u8]) -> Option<Vec<Generation>> {
     let mut fields = Fields::flexible(bytes);
     let mut epochs = Vec::new();
     for _ in 0..fields.count()? {

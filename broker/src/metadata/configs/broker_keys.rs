@@ -27,11 +27,14 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::broker("follower.replication.throttled.rate", Long, Some("9223372036854775807"), "Bytes per second that throttled replicas fetch. Without effect until partitions are replicated.").checked(Check::long_from(0)).stored().dynamic(),
     KeyDef::broker("group.consumer.heartbeat.interval.ms", Int, Some("5000"), "How often a member of the consumer protocol comes, milliseconds.").checked(Check::int_from(1)),
     KeyDef::broker("group.consumer.session.timeout.ms", Int, Some("45000"), "How long a member of the consumer protocol may be silent, milliseconds.").checked(Check::int_from(1)),
-    KeyDef::broker("group.coordinator.rebalance.protocols", List, Some("classic,consumer"), "Group protocols that are served."),
+    KeyDef::broker("group.coordinator.rebalance.protocols", List, Some("classic,consumer,streams"), "Group protocols that are served."),
     KeyDef::broker("group.initial.rebalance.delay.ms", Int, Some("3000"), "How long a new group waits for more members before its first assignment, milliseconds.").checked(Check::int_from(0)),
     KeyDef::broker("group.max.session.timeout.ms", Int, Some("1800000"), "Longest session timeout a member may ask for, milliseconds.").checked(Check::int_from(1)),
     KeyDef::broker("group.max.size", Int, Some("2000"), "Members of one group; fixed.").checked(Check::Range(2_000, 2_000)),
     KeyDef::broker("group.min.session.timeout.ms", Int, Some("6000"), "Shortest session timeout a member may ask for, milliseconds.").checked(Check::int_from(1)),
+    KeyDef::broker("group.streams.heartbeat.interval.ms", Int, Some("5000"), "How often a member of a streams group sends a heartbeat, milliseconds; the same as group.consumer.heartbeat.interval.ms.").checked(Check::int_from(1)),
+    KeyDef::broker("group.streams.initial.rebalance.delay.ms", Int, Some("3000"), "How long a new streams group waits for more members, milliseconds; the same as group.initial.rebalance.delay.ms.").checked(Check::int_from(0)),
+    KeyDef::broker("group.streams.session.timeout.ms", Int, Some("45000"), "How long a member of a streams group may be silent, milliseconds; the same as group.consumer.session.timeout.ms.").checked(Check::int_from(1)),
     KeyDef::broker("inter.broker.protocol.version", String, Some("3.9"), "Kafka release that tools should take this broker for.").stored(),
     KeyDef::broker("leader.replication.throttled.rate", Long, Some("9223372036854775807"), "Bytes per second that throttled replicas are served. Without effect until partitions are replicated.").checked(Check::long_from(0)).stored().dynamic(),
     KeyDef::broker("listeners", List, None, "Addresses this broker listens on."),
@@ -40,7 +43,7 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::broker("log.cleaner.enable", Boolean, Some("true"), "Whether topics with the policy compact are compacted."),
     KeyDef::broker("log.cleaner.io.buffer.load.factor", Double, Some("0.9"), "Share of that memory that may be used. Without effect.").stored().dynamic(),
     KeyDef::broker("log.cleaner.io.buffer.size", Int, Some("524288"), "Memory of Kafka's cleaner for reads and writes, bytes. Without effect.").checked(Check::int_from(0)).stored().dynamic(),
-    KeyDef::broker("log.cleaner.io.max.bytes.per.second", Double, Some("1.7976931348623157E308"), "Bytes per second that Kafka's cleaner may read and write. Without effect.").stored().dynamic(),
+    KeyDef::broker("log.cleaner.io.max.bytes.per.second", Double, Some("1.7976931348623157E308"), "Bytes per second that compaction may read and write together.").dynamic(),
     KeyDef::broker("log.cleaner.threads", Int, Some("1"), "Threads of Kafka's cleaner. Without effect.").checked(Check::int_from(1)).stored().dynamic(),
     KeyDef::broker("log.dir", List, None, "Directory of this broker's data; the same as log.dirs."),
     KeyDef::broker("log.dirs", List, None, "Directory of this broker's data."),
@@ -86,11 +89,15 @@ pub fn field(config: &BrokerConfig, name: &str) -> Option<std::string::String> {
         "auto.create.topics.enable" => config.auto_create_topics.to_string(),
         "broker.id" | "node.id" => config.broker.to_string(),
         "default.replication.factor" => config.replication_factor_default.to_string(),
-        "group.consumer.heartbeat.interval.ms" => {
+        "group.consumer.heartbeat.interval.ms" | "group.streams.heartbeat.interval.ms" => {
             config.group_consumer_heartbeat_interval_ms.to_string()
         }
-        "group.consumer.session.timeout.ms" => config.group_consumer_session_timeout_ms.to_string(),
-        "group.initial.rebalance.delay.ms" => config.group_initial_rebalance_delay_ms.to_string(),
+        "group.consumer.session.timeout.ms" | "group.streams.session.timeout.ms" => {
+            config.group_consumer_session_timeout_ms.to_string()
+        }
+        "group.initial.rebalance.delay.ms" | "group.streams.initial.rebalance.delay.ms" => {
+            config.group_initial_rebalance_delay_ms.to_string()
+        }
         "group.max.session.timeout.ms" => config.group_session_timeout_max_ms.to_string(),
         "group.min.session.timeout.ms" => config.group_session_timeout_min_ms.to_string(),
         "num.partitions" => config.partitions_default.to_string(),

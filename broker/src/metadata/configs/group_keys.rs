@@ -51,24 +51,24 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::topic("share.session.timeout.ms", Int, "45000", "Silence after which a member of a share group is gone, milliseconds. Without effect until there are share groups.")
         .checked(SESSION_MS).stored()
         .defaults_from(&[Synonym::same("group.share.session.timeout.ms")]),
-    KeyDef::topic("streams.assignment.interval.ms", Int, "1000", "Least time between two assignments of a streams group, milliseconds. Without effect until there are streams groups.")
-        .checked(ASSIGNMENT_MS).stored()
+    KeyDef::topic("streams.assignment.interval.ms", Int, "1000", "Least time between two assignments of a streams group, milliseconds.")
+        .checked(ASSIGNMENT_MS)
         .defaults_from(&[Synonym::same("group.streams.assignment.interval.ms")]),
-    KeyDef::topic("streams.assignor.name", String, "sticky", "How tasks are spread over a streams group. Without effect until there are streams groups.")
-        .checked(Check::OneOf(&["sticky"])).stored()
+    KeyDef::topic("streams.assignor.name", String, "sticky", "How tasks are spread over a streams group.")
+        .checked(Check::OneOf(&["sticky"]))
         .defaults_from(&[Synonym::same("group.streams.assignors")]),
-    KeyDef::topic("streams.heartbeat.interval.ms", Int, "5000", "How often a member of a streams group is to be heard of, milliseconds. Without effect until there are streams groups.")
-        .checked(HEARTBEAT_MS).stored()
+    KeyDef::topic("streams.heartbeat.interval.ms", Int, "5000", "How often a member of a streams group is to be heard of, milliseconds.")
+        .checked(HEARTBEAT_MS)
         .defaults_from(&[Synonym::same("group.streams.heartbeat.interval.ms")]),
-    KeyDef::topic("streams.initial.rebalance.delay.ms", Int, "3000", "How long a new streams group waits for more members, milliseconds. Without effect until there are streams groups.")
-        .checked(Check::int_from(0)).stored()
+    KeyDef::topic("streams.initial.rebalance.delay.ms", Int, "3000", "How long a new streams group waits for more members, milliseconds.")
+        .checked(Check::int_from(0))
         .defaults_from(&[Synonym::same("group.streams.initial.rebalance.delay.ms")]),
-    KeyDef::topic("streams.num.standby.replicas", Int, "0", "Copies of the state of each task. Without effect until there are streams groups.")
-        .checked(Check::Range(0, 2)).stored()
+    KeyDef::topic("streams.num.standby.replicas", Int, "0", "Copies of the state of each task.")
+        .checked(Check::Range(0, 2))
         .defaults_from(&[Synonym::same("group.streams.num.standby.replicas")]),
-    KeyDef::topic("streams.rack.aware.assignment.tags", List, "", "Tags of clients over which copies are spread. Without effect until there are streams groups.").stored()
+    KeyDef::topic("streams.rack.aware.assignment.tags", List, "", "Client tags that every member of a streams group should have; one that lacks them is warned.")
         .defaults_from(&[Synonym::same("group.streams.rack.aware.assignment.tags")]),
-    KeyDef::topic("streams.session.timeout.ms", Int, "45000", "Silence after which a member of a streams group is gone, milliseconds. Without effect until there are streams groups.")
-        .checked(SESSION_MS).stored()
+    KeyDef::topic("streams.session.timeout.ms", Int, "45000", "Silence after which a member of a streams group is gone, milliseconds.")
+        .checked(SESSION_MS)
         .defaults_from(&[Synonym::same("group.streams.session.timeout.ms")]),
 ];

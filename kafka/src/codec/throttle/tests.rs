@@ -42,7 +42,10 @@ fn debug(api: &Api, version: i16, frame: &[u8]) -> String {
 #[test]
 fn the_time_is_found_in_every_response_that_has_one() {
     for api in TABLE {
-        let key = OracleKey::try_from(api.key.to_wire()).expect("known");
+        // The second codec has no streams groups.
+        let Ok(key) = OracleKey::try_from(api.key.to_wire()) else {
+            continue;
+        };
         for version in api.min..=api.max.min(key.valid_versions().max) {
             let mut frame = frame(api, version);
             let is_last = api.key == ApiKey::Produce || api.name.ends_with("DelegationToken");

@@ -159,6 +159,8 @@ fn readers(key: ApiKey) -> Option<(Strict, Lenient)> {
         PushTelemetry => PushTelemetryRequest,
         ConsumerGroupHeartbeat => ConsumerGroupHeartbeatRequest,
         ConsumerGroupDescribe => ConsumerGroupDescribeRequest,
+        StreamsGroupHeartbeat => StreamsGroupHeartbeatRequest,
+        StreamsGroupDescribe => StreamsGroupDescribeRequest,
         ListConfigResources => ListConfigResourcesRequest,
         DescribeTopicPartitions => DescribeTopicPartitionsRequest,
         SaslHandshake => SaslHandshakeRequest,

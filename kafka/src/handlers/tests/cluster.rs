@@ -107,7 +107,11 @@ fn api_versions_announces_the_table_at_every_version() {
         let features = features.map(|one| (one.name.as_str(), one.max_version_level));
         let expected: &[_] = match version {
             0..=2 => &[],
-            _ => &[("group.version", 1), ("transaction.version", 2)],
+            _ => &[
+                ("group.version", 1),
+                ("streams.version", 1),
+                ("transaction.version", 2),
+            ],
         };
         assert_eq!(features.collect::<Vec<_>>(), expected);
     }

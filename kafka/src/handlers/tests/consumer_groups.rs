@@ -203,6 +203,7 @@ fn groups_are_described_with_what_each_member_reads_and_is_to_read() {
                 protocol: "uniform".into(),
                 members: Vec::new(),
                 readers: (group == "new").then(|| Box::new(readers)),
+                streams: None,
                 group,
             })))
         });

@@ -312,6 +312,7 @@ fn group_view(state: GroupState) -> GroupView {
             assignment: Bytes::from_static(b"a"),
         }],
         readers: None,
+        streams: None,
     }
 }
 
