@@ -15,7 +15,7 @@ use broker::txn::{TransactionConfig, Transactions};
 use model::ids::{PartitionId, ProducerId, TopicId, TopicPartition};
 use model::time::{Instant, Now, Timestamp};
 
-const PARTITION: TopicPartition = TopicPartition {
+pub(crate) const PARTITION: TopicPartition = TopicPartition {
     topic: TopicId::from_bytes([9; 16]),
     partition: PartitionId::new(0),
 };
@@ -23,7 +23,7 @@ const PARTITION: TopicPartition = TopicPartition {
 const DEADLINES: u32 = 64;
 
 /// Every topic has the same id and one partition.
-struct Catalog;
+pub(crate) struct Catalog;
 
 impl Topics for Catalog {
     fn resolve(&self, key: &TopicKey) -> Option<(String, TopicId, u32)> {
@@ -93,7 +93,7 @@ fn live<G: Guest>(mut host: Host<G>, mut data: &[u8]) {
 }
 
 /// The next bytes behind their length; what there is if there are fewer.
-fn take<'a>(data: &mut &'a [u8]) -> &'a [u8] {
+pub(crate) fn take<'a>(data: &mut &'a [u8]) -> &'a [u8] {
     let Some((len, rest)) = data.split_first_chunk::<2>() else {
         return std::mem::take(data);
     };

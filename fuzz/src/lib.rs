@@ -10,6 +10,7 @@ pub mod batch;
 pub mod codec;
 pub mod configuration;
 pub mod coordinator_log;
+pub mod group_members;
 pub mod http_text;
 pub mod jwt;
 pub mod kafka_request;

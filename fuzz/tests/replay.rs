@@ -10,11 +10,12 @@ use std::path::Path;
 
 type Target = (&'static str, fn(&[u8]));
 
-const TARGETS: [Target; 15] = [
+const TARGETS: [Target; 16] = [
     ("batch", rapidmq_fuzz::batch::run),
     ("codec", rapidmq_fuzz::codec::run),
     ("configuration", rapidmq_fuzz::configuration::run),
     ("coordinator_log", rapidmq_fuzz::coordinator_log::run),
+    ("group_members", rapidmq_fuzz::group_members::run),
     ("http_text", rapidmq_fuzz::http_text::run),
     ("jwt", rapidmq_fuzz::jwt::run),
     ("kafka_request", rapidmq_fuzz::kafka_request::run),

@@ -14,14 +14,23 @@ use broker::txn::{Asked, TransactionConfig, Transactions};
 use model::ids::{ConnectionId, PartitionId, ProducerId, ShardId, TopicId, TopicPartition};
 use model::time::{Instant, Now, Timestamp};
 use rapidmq_fuzz::coordinator_log::encode;
+use rapidmq_fuzz::group_members::streams_beat;
 
 use crate::Seed;
+
+/// Source, repartition topic, changelog and a join, as edges for [`streams_beat`].
+const TOPOLOGY: &[u8] = &[0, 0, 0, 0, 1, 1, 1, 2, 1, 1, 0, 2, 1, 3, 3, 1, 4, 0x11];
 
 struct Catalog;
 
 impl Topics for Catalog {
-    fn resolve(&self, _key: &TopicKey) -> Option<(String, TopicId, u32)> {
-        Some(("topic".to_owned(), TopicId::from_bytes([7; 16]), 1))
+    fn resolve(&self, key: &TopicKey) -> Option<(String, TopicId, u32)> {
+        let name = if let TopicKey::Name(name) = key {
+            name
+        } else {
+            "topic"
+        };
+        Some((name.to_owned(), TopicId::from_bytes([7; 16]), 1))
     }
 
     fn keeper_of(&self, _group: &str) -> Option<(String, PartitionId)> {
@@ -109,14 +118,57 @@ pub(crate) fn logs() -> Vec<Seed> {
         command: begin,
         fresh: Some(ProducerId::new(5)),
     };
-    let groups = || Groups::new(GroupConfig::from(&BrokerConfig::default()), 1);
+    let mut config = GroupConfig::from(&BrokerConfig::default());
+    config.initial_rebalance_delay = std::time::Duration::ZERO;
+    let groups = || Groups::new(config.clone(), 1);
     let transactions = Transactions::new(TransactionConfig::default());
     let offset = written(Host::new(groups()), commit);
     let members = written(Host::new(groups()), joins);
     let transaction = written(Host::new(transactions), asked);
+    let thread = GroupCommand::StreamsBeat(Box::new(streams_beat(4, TOPOLOGY)));
     vec![
+        ("streams".to_owned(), written(Host::new(groups()), thread)),
         ("offset".to_owned(), offset),
         ("members".to_owned(), members),
         ("transaction".to_owned(), transaction),
+    ]
+}
+
+/// Scripts for the target `group_members`.
+pub(crate) fn scripts() -> Vec<Seed> {
+    let step = |kind: u8, who: u8, bytes: &[u8]| {
+        let length = u16::try_from(bytes.len()).expect("short").to_be_bytes();
+        [&[kind, who], &length, bytes].concat()
+    };
+    let topics: &[u8] = b"\0\0\0\x01\0\x05topic";
+    let owned = [topics, b"\0\0\0\x01\0\0\0\0"].concat();
+    let subscription = [b"\0\x01", topics, &[0; 4], &owned].concat();
+    let assignment = [&b"\0\x01"[..], &owned, &[0; 4]].concat();
+    let migration = [
+        step(0, 0, &subscription),
+        step(1, 0, &assignment),
+        step(6, 0, b""),
+        step(2, 1, b"t[a-z]+(ic|s)?"),
+        step(0, 4, &subscription),
+        step(1, 0, b""),
+        step(7, 0, b""),
+        step(2, 0xf9, b""),
+        step(8, 60, b""),
+    ];
+    let streams = [
+        step(3, 4, TOPOLOGY),
+        step(8, 2, b""),
+        step(3, 1, TOPOLOGY),
+        step(3, 0x14, b"!"),
+        step(7, 0, b""),
+        step(3, 0xf4, b""),
+        step(3, 6, TOPOLOGY),
+        step(4, 0, b""),
+        step(8, 60, b""),
+        step(0, 0, &subscription),
+    ];
+    vec![
+        ("migration".to_owned(), migration.concat()),
+        ("streams".to_owned(), streams.concat()),
     ]
 }

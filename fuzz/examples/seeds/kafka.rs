@@ -122,7 +122,9 @@ fn offset_commit(topic: TopicName) -> OffsetCommitRequest {
 
 /// The body at this version, with the header's tagged fields before it where there are any.
 fn body(api: &Api, version: i16) -> Option<Vec<u8>> {
-    let key = ApiKey::try_from(api.key.to_wire()).ok()?;
+    let Ok(key) = ApiKey::try_from(api.key.to_wire()) else {
+        return by_hand(api);
+    };
     let encode = |request: &RequestKind| {
         let mut out = BytesMut::new();
         if api.is_flexible(version) {
@@ -136,6 +138,25 @@ fn body(api: &Api, version: i16) -> Option<Vec<u8>> {
     filled(key)
         .and_then(|request| encode(&request))
         .or_else(|| plain(key).and_then(|r| encode(&r)))
+}
+
+/// The library has no streams groups.
+fn by_hand(api: &Api) -> Option<Vec<u8>> {
+    let joins: [&[u8]; 4] = [
+        // Ids, epochs, rebalance timeout.
+        b"\0\x06group\x02m\0\0\0\0\0\0\0\0\0\0\0\0\xea\x60",
+        // A subtopology with a source, a changelog and a copartition group.
+        b"\x01\0\0\0\0\x02\x020\x02\x06topic\x01\x02\x04log\0\0\0\0\0\0\x02\x02k\x02v\0\0\x01\x01\x02\x02\0\0\x01\x01\0\0\0",
+        // No tasks; process, endpoint, no tags.
+        b"\x01\x01\x01\x02p\x01\x02h\0\x50\0\x01",
+        // The offset of one task.
+        b"\x02\x020\0\0\0\0\0\0\0\0\0\0\0\x07\0\0\0\0",
+    ];
+    match api.name {
+        "StreamsGroupHeartbeat" => Some(joins.concat()),
+        "StreamsGroupDescribe" => Some(b"\0\x02\x06group\x01\0".to_vec()),
+        _ => None,
+    }
 }
 
 /// A request with nothing but defaults.

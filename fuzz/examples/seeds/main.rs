@@ -25,6 +25,7 @@ fn main() -> io::Result<()> {
     write("batch", &batches::whole())?;
     write("codec", &batches::compressed())?;
     write("coordinator_log", &coordinators::logs())?;
+    write("group_members", &coordinators::scripts())?;
     write("kafka_request", &kafka::requests())?;
     write("kafka_stream", &kafka::streams())?;
     write("login", &logins::streams())?;
