@@ -25,7 +25,7 @@ use model::ids::{BatchSequence, ConnectionId, ProducerEpoch, ProducerId};
 use crate::world::World;
 
 /// Version of Produce that names topics by name.
-const PRODUCE: ApiVersion = ApiVersion::new(9);
+pub(crate) const PRODUCE: ApiVersion = ApiVersion::new(9);
 /// Version of Fetch that names topics by name.
 const FETCH: ApiVersion = ApiVersion::new(12);
 /// Version of InitProducerId.
@@ -314,18 +314,23 @@ impl Producer {
             let pushed = builder.push(&NewRecord::value(batch.timestamp, value));
             assert!(pushed.is_ok(), "a small record fits");
         }
-        let mut partition = PartitionProduceData::default();
-        partition.index = batch.partition;
-        partition.records = Some(builder.build().freeze());
-        let mut topic = TopicProduceData::default();
-        topic.name = StrBytes::from(self.topic);
-        topic.partition_data = vec![partition];
-        let mut request = ProduceRequest::default();
-        request.acks = -1;
-        request.timeout_ms = 60_000;
-        request.topic_data = vec![topic];
-        request
+        produce_request(self.topic, batch.partition, builder)
     }
+}
+
+/// A request that writes one batch.
+pub(crate) fn produce_request(name: &str, index: i32, builder: BatchBuilder) -> ProduceRequest {
+    let mut partition = PartitionProduceData::default();
+    partition.index = index;
+    partition.records = Some(builder.build().freeze());
+    let mut topic = TopicProduceData::default();
+    topic.name = StrBytes::from(name);
+    topic.partition_data = vec![partition];
+    let mut request = ProduceRequest::default();
+    request.acks = -1;
+    request.timeout_ms = 60_000;
+    request.topic_data = vec![topic];
+    request
 }
 
 /// Whether a producer makes new records.
@@ -346,6 +351,9 @@ pub enum Wanted {
     Committed,
 }
 
+/// The last value of each key; `None` is a tombstone.
+pub type Newest = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+
 /// Reads one partition from its start to its end.
 #[derive(Debug)]
 pub struct Reader {
@@ -357,6 +365,7 @@ pub struct Reader {
     wanted: Wanted,
     aborting: BTreeSet<i64>,
     records: Vec<(i64, Vec<u8>)>,
+    newest: Newest,
     is_done: bool,
     finding: Option<String>,
 }
@@ -381,6 +390,7 @@ impl Reader {
             is_asking: false,
             next: 0,
             records: Vec::new(),
+            newest: Newest::new(),
             is_done: false,
             finding: None,
         }
@@ -390,6 +400,12 @@ impl Reader {
     #[must_use]
     pub fn is_done(&self) -> bool {
         self.is_done
+    }
+
+    /// The last value of each key that was read.
+    #[must_use]
+    pub fn newest(&self) -> &Newest {
+        &self.newest
     }
 
     /// What was read: (offset, value), in order.
@@ -466,6 +482,8 @@ impl Reader {
             for record in records.filter_map(Result::ok) {
                 let offset = record.offset(&info).to_wire();
                 if offset >= from {
+                    let keyed = |key: &[u8]| (key.to_vec(), record.value.map(<[u8]>::to_vec));
+                    self.newest.extend(record.key.map(keyed));
                     self.records
                         .push((offset, record.value.unwrap_or_default().to_vec()));
                 }

@@ -11,8 +11,10 @@ pub mod client;
 pub mod committer;
 pub mod control;
 pub mod disk;
+pub mod member;
 pub mod oracle;
 pub mod scenario;
+pub mod table;
 pub mod transactor;
 pub mod world;
 

@@ -12,7 +12,9 @@ use api::quota::Rate;
 
 use crate::client::{Producer, Reader, Wanted, Writes};
 use crate::committer::Committer;
+use crate::member::{Protocol, Team};
 use crate::oracle;
+use crate::table::Table;
 use crate::transactor::Transactor;
 use crate::world::World;
 
@@ -20,6 +22,10 @@ use crate::world::World;
 const TOPIC: &str = "ticks";
 /// Topic of its transactions: their markers leave gaps.
 const TRADES: &str = "trades";
+/// Its compacted topic.
+const PRICES: &str = "prices";
+/// Tombstones go with the second compaction that sees them.
+const COMPACTED: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("delete.retention.ms", "0")];
 
 /// Virtual time after which a run that has not ended is stuck.
 const STUCK_AFTER: Duration = Duration::from_secs(20);
@@ -37,6 +43,8 @@ pub struct Scenario {
     pub groups: u32,
     /// Transactional producers.
     pub transactors: u32,
+    /// Members of a consumer group, and as many of a streams group.
+    pub members: u32,
     /// Crashes.
     pub crashes: u32,
     /// Mean virtual time between crashes.
@@ -69,6 +77,10 @@ pub struct Outcome {
     pub transactions: u64,
     /// Logs that the broker compacted.
     pub compactions: u64,
+    /// Records that compaction removed from the compacted topic, at least.
+    pub removed: u64,
+    /// Changes of what a member of a group reads.
+    pub reassignments: u64,
     /// Durable writes of the broker.
     pub writes: u64,
 }
@@ -83,6 +95,7 @@ impl Scenario {
             producers: 3,
             groups: 3,
             transactors: 2,
+            members: 0,
             crashes: 4,
             between: Duration::from_millis(30),
             disk: Honesty::Honest,
@@ -96,8 +109,9 @@ impl Scenario {
     /// One sentence with the seed: what was lost, or that the run is stuck.
     pub fn run(&self) -> Result<Outcome, String> {
         let mut world = World::new(self.seed, self.cores);
-        let partitions = create_topic(&mut world, TOPIC);
-        create_topic(&mut world, TRADES);
+        let partitions = create_topic(&mut world, TOPIC, &[]);
+        create_topic(&mut world, TRADES, &[]);
+        create_topic(&mut world, PRICES, &COMPACTED);
         if let Some(rate) = self.rate {
             world.limit(rate);
         }
@@ -106,6 +120,9 @@ impl Scenario {
         }
         let names = 0..self.producers;
         let mut clients = Clients {
+            table: Table::new(PRICES),
+            teams: [Protocol::Consumer, Protocol::Streams]
+                .map(|protocol| Team::new(protocol, self.members, (TOPIC, partitions))),
             producers: names
                 .map(|name| Producer::new(name, TOPIC, partitions))
                 .collect(),
@@ -133,7 +150,14 @@ impl Scenario {
         self.judge(&mut world, partitions, &clients.producers)?;
         self.judge_commits(&mut world, &mut clients.committers)?;
         self.judge_transactions(&mut world, partitions, &mut clients.transactors)?;
+        let prices = self.read(&mut world, Reader::new(PRICES, 0, Wanted::All))?;
+        let removed = clients
+            .table
+            .judge(&prices)
+            .map_err(|what| self.failed(&what))?;
         Ok(Outcome {
+            removed,
+            reassignments: clients.teams.iter().map(Team::reassignments).sum(),
             trace: world.trace(),
             acknowledged: clients
                 .producers
@@ -154,7 +178,7 @@ impl Scenario {
             advance(world, 20);
             clients.verdict().map_err(|what| self.failed(&what))?;
             if world.now().instant > limit {
-                return Err(self.failed("producers are not answered"));
+                return Err(self.failed("producers are not answered, or groups do not settle"));
             }
         }
         Ok(())
@@ -245,6 +269,8 @@ struct Clients {
     producers: Vec<Producer>,
     committers: Vec<Committer>,
     transactors: Vec<Transactor>,
+    table: Table,
+    teams: [Team; 2],
 }
 
 impl Clients {
@@ -255,6 +281,10 @@ impl Clients {
         self.transactors
             .iter_mut()
             .for_each(|transactor| transactor.work(world, writes));
+        self.table.work(world, writes);
+        for team in &mut self.teams {
+            team.work(world, writes);
+        }
         if writes == Writes::More {
             self.committers
                 .iter_mut()
@@ -265,13 +295,21 @@ impl Clients {
     fn are_idle(&self) -> bool {
         self.producers.iter().all(Producer::is_idle)
             && self.transactors.iter().all(Transactor::is_idle)
+            && self.table.is_idle()
+            && self.teams.iter().all(Team::is_settled)
     }
 
     fn verdict(&self) -> Result<(), String> {
         let producers = self.producers.iter().filter_map(Producer::finding);
         let committers = self.committers.iter().filter_map(Committer::finding);
         let transactors = self.transactors.iter().filter_map(Transactor::finding);
-        match producers.chain(committers).chain(transactors).next() {
+        let teams = self.teams.iter().filter_map(Team::finding);
+        match producers
+            .chain(committers)
+            .chain(transactors)
+            .chain(teams)
+            .next()
+        {
             Some(finding) => Err(finding.to_owned()),
             None => Ok(()),
         }
@@ -288,8 +326,10 @@ fn advance(world: &mut World, steps: u32) {
     }
 }
 
-fn create_topic(world: &mut World, name: &str) -> i32 {
-    use kafka_wire::create_topics_request::{CreatableTopic, CreateTopicsRequest};
+fn create_topic(world: &mut World, name: &str, configs: &[(&str, &str)]) -> i32 {
+    use kafka_wire::create_topics_request::{
+        CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+    };
     use kafka_wire_core::{ApiVersion, StrBytes};
     const VERSION: ApiVersion = ApiVersion::new(5);
     const PARTITIONS: i32 = 4;
@@ -298,6 +338,11 @@ fn create_topic(world: &mut World, name: &str) -> i32 {
     topic.name = StrBytes::from(name);
     topic.num_partitions = PARTITIONS;
     topic.replication_factor = 1;
+    for (name, value) in configs {
+        let mut config = CreatableTopicConfig::default();
+        (config.name, config.value) = (StrBytes::from(*name), Some(StrBytes::from(*value)));
+        topic.configs.push(config);
+    }
     let mut request = CreateTopicsRequest::default();
     request.topics = vec![topic];
     request.timeout_ms = 10_000;

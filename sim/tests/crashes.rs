@@ -55,16 +55,35 @@ fn a_long_quiet_run_rolls_journals_and_reads_back_everything() {
 }
 
 #[test]
-fn what_coordinators_know_outlives_the_compaction_of_their_logs() {
+fn groups_transactions_and_last_values_outlive_crashes_during_compaction() {
     for seed in 0..3 {
         let scenario = Scenario {
             crashes: 3,
             producers: 1,
+            members: 3,
             between: Duration::from_millis(1_500),
             ..Scenario::new(0xc0_ffee + seed)
         };
         let outcome = scenario.run().unwrap_or_else(|failure| panic!("{failure}"));
         assert!(outcome.compactions > 0, "{outcome:?}");
+        assert!(outcome.removed > 0, "{outcome:?}");
+        assert!(outcome.reassignments > 20, "{outcome:?}");
+    }
+}
+
+#[test]
+fn crashes_in_rebalances_drop_no_member_and_give_no_partition_two_readers() {
+    for seed in 0..2 {
+        let scenario = Scenario {
+            members: 4,
+            producers: 0,
+            groups: 0,
+            transactors: 0,
+            crashes: 15,
+            ..Scenario::new(0x7ea_0000 + seed)
+        };
+        let outcome = scenario.run().unwrap_or_else(|failure| panic!("{failure}"));
+        assert!(outcome.reassignments > 10, "{outcome:?}");
     }
 }
 
