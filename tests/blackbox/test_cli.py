@@ -56,6 +56,7 @@ def test_a_group_is_moved_and_deleted_unless_it_has_members(broker):
         return [(row["before"], row["after"], row["effect"]) for row in json.loads(moved.stdout)]
 
     assert move("--to", "-3", "--dry-run") == [(1, 7, "skips 6 records")]
+    assert [move("--to", place, "--dry-run")[0][1] for place in ("end", "+5", "@-2h", "@2999-01-01T00:00")] == [10, 5, 0, 10]
     assert move("--to", "-3") == [(1, 7, "skips 6 records")]
     assert move("--to", "start") == [(7, 0, "reads 7 records again")]
     assert move("--to", "99", "--topic", "moved") == [(0, 10, "skips 10 records")]

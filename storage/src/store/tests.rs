@@ -13,6 +13,7 @@ mod missing;
 mod model;
 mod open_failures;
 mod pressing;
+mod readers;
 mod retention;
 mod segments;
 mod space;
