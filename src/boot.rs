@@ -30,6 +30,7 @@ use storage::exec::Recovered;
 use storage::{StallLimits, Store, StoreConfig};
 
 mod advertise;
+mod audit_key;
 pub(crate) mod directory;
 mod first_user;
 mod gateway;
@@ -69,6 +70,8 @@ pub(crate) struct ServeConfig {
     pub(crate) login: bool,
     /// Health, metrics and state over HTTP; none if `None`.
     pub(crate) http: Option<HttpConfig>,
+    /// File with the key that signs the audit log; one in the data directory if `None`.
+    pub(crate) audit_key: Option<PathBuf>,
     /// Rack of this broker.
     pub(crate) rack: Option<String>,
     /// Data cores; zero takes what the directory was formatted with.
@@ -108,6 +111,7 @@ impl Default for ServeConfig {
             tls: None,
             login: false,
             http: None,
+            audit_key: None,
             rack: None,
             cores: 0,
             cores_if_new: 0,
@@ -259,6 +263,18 @@ impl Broker {
     }
 }
 
+/// The settings of the core, with what only the data directory knows.
+fn broker_config(config: &ServeConfig, directory: &Directory) -> Result<BrokerConfig, BootError> {
+    let mut broker = config.broker.clone();
+    broker.cluster_id = directory.cluster_id();
+    if broker.access.is_enforced {
+        let own = config.data_dir.join(audit_key::FILE);
+        let key = audit_key::open(config.audit_key.as_ref().unwrap_or(&own));
+        broker.audit.key = Some(Arc::new(key.map_err(system("key of the audit log"))?));
+    }
+    Ok(broker)
+}
+
 fn kafka_config(config: &ServeConfig, broker: &BrokerConfig) -> KafkaConfig {
     KafkaConfig {
         log_dir: config.data_dir.display().to_string(),
@@ -276,10 +292,7 @@ fn start(
     let state = gateway.map_or_else(Arc::default, |gateway| Arc::clone(gateway.state()));
     let shards = directory.shards();
     shards::claim(shards)?;
-    let broker = Arc::new(BrokerConfig {
-        cluster_id: directory.cluster_id(),
-        ..config.broker.clone()
-    });
+    let broker = Arc::new(broker_config(config, directory)?);
     state.begin("recovers the cores", shards);
     let recovered = recovery::recover_all(&config.data_dir, shards, &|| state.finish_part())?;
     directory.expect_metadata(&recovered)?;

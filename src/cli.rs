@@ -5,7 +5,9 @@
 //! Invariants: every verb works without a terminal and ends with the documented exit codes.
 //! Source: features.md 3.2.
 
+pub(crate) mod acl;
 pub(crate) mod alert;
+pub(crate) mod audit;
 pub(crate) mod bench;
 pub(crate) mod cat;
 pub(crate) mod certs;
@@ -28,6 +30,7 @@ pub(crate) mod produce;
 pub(crate) mod quota;
 pub(crate) mod records;
 mod remedy;
+pub(crate) mod role;
 pub(crate) mod search;
 pub(crate) mod serve;
 mod start_failure;
@@ -104,6 +107,15 @@ enum Verb {
     /// Show what is wrong, and silence it.
     #[command(subcommand)]
     Alert(alert::Verb),
+    /// Give roles to users, and take them away.
+    #[command(subcommand)]
+    Role(role::Verb),
+    /// Allow and deny operations, and ask why one is allowed.
+    #[command(subcommand)]
+    Acl(acl::Verb),
+    /// Show who did what, and verify that the record is intact.
+    #[command(subcommand)]
+    Audit(audit::Verb),
     /// Make, list and delete those who log in.
     #[command(subcommand)]
     User(user::Verb),
@@ -169,6 +181,9 @@ fn carry_out(cli: &Cli) -> Result<(), Failure> {
         Verb::Search(args) => search::run(args),
         Verb::Top(args) => top::run(args),
         Verb::Explore(args) => explore::run(args),
+        Verb::Role(verb) => role::run(verb),
+        Verb::Acl(verb) => acl::run(verb),
+        Verb::Audit(verb) => audit::run(verb),
         Verb::Alert(verb) => alert::run(verb),
         Verb::User(verb) => user::run(verb),
         Verb::Certs(verb) => certs::run(verb),

@@ -8,6 +8,9 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use model::ids::ConnectionId;
+use model::time::Now;
+
 /// The user of a connection on a listener without logins.
 pub const ANONYMOUS: &str = "ANONYMOUS";
 
@@ -68,37 +71,92 @@ impl std::fmt::Display for Principal {
     }
 }
 
-/// What is done to a resource. The numbers are Kafka's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Operation {
-    /// Every operation; only in entries.
-    All = 2,
-    /// Fetch records; be a member of a group.
-    Read = 3,
-    /// Append records; use a transactional id.
-    Write = 4,
-    /// Create topics.
-    Create = 5,
-    /// Delete topics, records and groups.
-    Delete = 6,
-    /// Add partitions; on the cluster: change users and ACLs.
-    Alter = 7,
-    /// See that it exists, and its state.
-    Describe = 8,
-    /// Act as a broker. It gives nothing on a listener for clients (V9).
-    ClusterAction = 9,
-    /// Read configs and quotas.
-    DescribeConfigs = 10,
-    /// Change configs and quotas.
-    AlterConfigs = 11,
-    /// Get a producer id.
-    IdempotentWrite = 12,
-    /// Make delegation tokens for a user.
-    CreateTokens = 13,
-    /// See the delegation tokens of a user.
-    DescribeTokens = 14,
-    /// Take part in a commit of two phases.
-    TwoPhaseCommit = 15,
+numbered! {
+    /// What is done to a resource. The numbers are Kafka's.
+    pub enum Operation {
+        /// Every operation; only in entries.
+        All = 2 "ALL",
+        /// Fetch records; be a member of a group.
+        Read = 3 "READ",
+        /// Append records; use a transactional id.
+        Write = 4 "WRITE",
+        /// Create topics.
+        Create = 5 "CREATE",
+        /// Delete topics, records and groups.
+        Delete = 6 "DELETE",
+        /// Add partitions; on the cluster: change users and ACLs.
+        Alter = 7 "ALTER",
+        /// See that it exists, and its state.
+        Describe = 8 "DESCRIBE",
+        /// Act as a broker. It gives nothing on a listener for clients (V9).
+        ClusterAction = 9 "CLUSTER_ACTION",
+        /// Read configs and quotas.
+        DescribeConfigs = 10 "DESCRIBE_CONFIGS",
+        /// Change configs and quotas.
+        AlterConfigs = 11 "ALTER_CONFIGS",
+        /// Get a producer id.
+        IdempotentWrite = 12 "IDEMPOTENT_WRITE",
+        /// Make delegation tokens for a user.
+        CreateTokens = 13 "CREATE_TOKENS",
+        /// See the delegation tokens of a user.
+        DescribeTokens = 14 "DESCRIBE_TOKENS",
+        /// Take part in a commit of two phases.
+        TwoPhaseCommit = 15 "TWO_PHASE_COMMIT",
+    }
+}
+
+numbered! {
+    /// The type of a resource. The numbers are Kafka's.
+    pub enum ResourceKind {
+        /// A topic.
+        Topic = 2 "topic",
+        /// A consumer group.
+        Group = 3 "group",
+        /// The cluster.
+        Cluster = 4 "cluster",
+        /// A transactional id.
+        TransactionalId = 5 "transactional-id",
+        /// A delegation token. Such entries are kept for tools and have no effect.
+        DelegationToken = 6 "delegation-token",
+        /// A user, or a role that is given to a user.
+        User = 7 "user",
+    }
+}
+
+impl ResourceKind {
+    /// The operations that have a meaning for this type.  spec: KIP-430
+    #[must_use]
+    pub const fn operations(self) -> &'static [Operation] {
+        use Operation::{
+            Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete, Describe,
+            DescribeConfigs, DescribeTokens, IdempotentWrite, Read, TwoPhaseCommit, Write,
+        };
+        match self {
+            Self::Topic => &[
+                Read,
+                Write,
+                Create,
+                Delete,
+                Alter,
+                Describe,
+                DescribeConfigs,
+                AlterConfigs,
+            ],
+            Self::Group => &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
+            Self::Cluster => &[
+                Create,
+                Alter,
+                Describe,
+                ClusterAction,
+                DescribeConfigs,
+                AlterConfigs,
+                IdempotentWrite,
+            ],
+            Self::TransactionalId => &[Write, Describe, TwoPhaseCommit],
+            Self::DelegationToken => &[Describe],
+            Self::User => &[CreateTokens, DescribeTokens],
+        }
+    }
 }
 
 /// What something is done to.
@@ -114,6 +172,87 @@ pub enum Resource<'a> {
     TransactionalId(&'a str),
 }
 
+impl<'a> Resource<'a> {
+    /// Reads `cluster`, `topic:NAME`, `group:NAME` or `transactional-id:NAME`.
+    #[must_use]
+    pub fn parse(text: &'a str) -> Option<Self> {
+        let (kind, name) = text.split_once(':').unwrap_or((text, ""));
+        match (ResourceKind::parse(kind)?, name) {
+            (ResourceKind::Cluster, "") => Some(Self::Cluster),
+            (ResourceKind::Cluster | ResourceKind::DelegationToken | ResourceKind::User, _)
+            | (_, "") => None,
+            (ResourceKind::Topic, _) => Some(Self::Topic(name)),
+            (ResourceKind::Group, _) => Some(Self::Group(name)),
+            (ResourceKind::TransactionalId, _) => Some(Self::TransactionalId(name)),
+        }
+    }
+
+    /// Its type.
+    #[must_use]
+    pub const fn kind(self) -> ResourceKind {
+        match self {
+            Self::Cluster => ResourceKind::Cluster,
+            Self::Topic(_) => ResourceKind::Topic,
+            Self::Group(_) => ResourceKind::Group,
+            Self::TransactionalId(_) => ResourceKind::TransactionalId,
+        }
+    }
+
+    /// Its name in ACLs.
+    #[must_use]
+    pub const fn name(self) -> &'a str {
+        match self {
+            Self::Cluster => "kafka-cluster",
+            Self::Topic(name) | Self::Group(name) | Self::TransactionalId(name) => name,
+        }
+    }
+}
+
+impl std::fmt::Display for Resource<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.kind() {
+            kind @ ResourceKind::Cluster => kind.fmt(f),
+            kind => write!(f, "{kind}:{}", self.name()),
+        }
+    }
+}
+
+/// A missing right. It does not tell whether the resource exists (V3).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("not authorized: this needs the right {operation} on the {kind}")]
+pub struct Denied {
+    /// The operation that was refused.
+    pub operation: Operation,
+    /// The type of its resource.
+    pub kind: ResourceKind,
+}
+
+/// The guard of a core, as its sessions see it. Every command is judged anyway: this is for requests that need no
+/// command, and for answers that list the rights of the client.
+pub trait Authorizer: std::fmt::Debug {
+    /// A connection has logged in, or has renewed its login. It is closed if its user has too many connections.
+    fn enter(&self, now: Now, connection: ConnectionId, principal: Arc<Principal>);
+
+    /// Whether the connection has the right. Nothing is audited.
+    fn permits(
+        &self,
+        connection: ConnectionId,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool;
+
+    /// Demands a right on the cluster.
+    ///
+    /// # Errors
+    /// The connection lacks it; the denial is audited.
+    fn require(
+        &self,
+        now: Now,
+        connection: ConnectionId,
+        operation: Operation,
+    ) -> Result<(), Denied>;
+}
+
 /// What the operator configures about rights.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Policy {
@@ -123,4 +262,22 @@ pub struct Policy {
     pub super_users: Vec<String>,
     /// `acl.allow-if-none`: everybody may use a resource that no entry names.
     pub allows_if_none: bool,
+}
+
+impl Policy {
+    /// Reads a list of users as Kafka's `super.users` has it: `User:anna;User:CN=bob,O=acme`. `User:` may be left out.
+    #[must_use]
+    pub fn users_of(list: &str) -> Vec<String> {
+        let names = list
+            .split(';')
+            .map(str::trim)
+            .filter(|name| !name.is_empty());
+        names
+            .map(|name| {
+                name.strip_prefix(crate::acl::USER)
+                    .unwrap_or(name)
+                    .to_owned()
+            })
+            .collect()
+    }
 }

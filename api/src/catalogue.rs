@@ -7,6 +7,7 @@
 
 use model::ids::{PartitionId, ShardId};
 
+use crate::access::{Operation, Policy, Principal, Resource};
 use crate::metadata::{BrokerEndpoint, TopicKey, TopicView};
 
 /// The cluster's topics and brokers at one moment. `broker::metadata::Image` implements it.
@@ -29,4 +30,28 @@ pub trait Catalogue: Send + Sync {
 
     /// Number of partitions of all topics.
     fn partition_count(&self) -> u64;
+
+    /// Whether the login of a principal still holds: its user or token was not removed.
+    fn knows(&self, principal: &Principal) -> bool;
+
+    /// Whether a principal has a right.
+    fn permits(
+        &self,
+        policy: &Policy,
+        principal: &Principal,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool;
+
+    /// The entry, role or reason that decides [`Self::permits`].
+    fn why(
+        &self,
+        policy: &Policy,
+        principal: &Principal,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> String;
+
+    /// The roles of a principal: those of its login and those in the metadata.
+    fn roles(&self, policy: &Policy, principal: &Principal) -> Vec<String>;
 }

@@ -7,11 +7,12 @@
 
 use model::ids::{PartitionId, ShardId};
 
+use crate::error::{GroupError, MetadataError, PartitionError, TransactionError};
 use crate::metadata::TopicKey;
 use crate::{
-    ClusterCommand, ConfigCommand, CoordinatorCommand, GroupCommand, LoginCommand,
-    PartitionCommand, ProducerCommand, QuotaCommand, SurveyCommand, TopicCommand,
-    TransactionCommand,
+    AclCommand, AuditCommand, ClusterCommand, ConfigCommand, CoordinatorCommand, GroupCommand,
+    LoginCommand, PartitionCommand, ProducerCommand, QuotaCommand, Reply, SurveyCommand,
+    TopicCommand, TransactionCommand,
 };
 
 /// Everything that can be asked. Each family has its own replies and knows how it is refused.
@@ -39,6 +40,10 @@ pub enum Command {
     Quota(QuotaCommand),
     /// Who somebody is.
     Login(LoginCommand),
+    /// About ACLs.
+    Acl(AclCommand),
+    /// About the audit log.
+    Audit(AuditCommand),
 }
 
 /// Where a command must be carried out.
@@ -59,10 +64,39 @@ pub enum Route<'a> {
 }
 
 impl Command {
+    /// The reply that refuses it as a whole, with the error of its family. `None` for a call back, which has no reply,
+    /// and for a description of topics, which is always answered.
+    #[must_use]
+    pub fn refused(
+        self,
+        partition: PartitionError,
+        metadata: MetadataError,
+        group: GroupError,
+        transaction: TransactionError,
+    ) -> Option<Reply> {
+        Some(match self {
+            Self::Partition(command) => command.refused(partition)?.into(),
+            Self::Topic(command) => command.refused(&metadata)?.into(),
+            Self::Cluster(command) => command.refused(metadata).into(),
+            Self::Config(command) => command.refused(&metadata).into(),
+            Self::Group(command) => command.refused(group).into(),
+            Self::Coordinator(command) => command.refused(group).into(),
+            Self::Transaction(command) => command.refused(transaction).into(),
+            Self::Producer(command) => command.refused(metadata).into(),
+            Self::Survey(command) => command.refused(group).into(),
+            Self::Quota(command) => command.refused(&metadata).into(),
+            Self::Login(command) => command.refused(&metadata).into(),
+            Self::Acl(command) => command.refused(&metadata).into(),
+            Self::Audit(command) => command.refused().into(),
+        })
+    }
+
     /// Where this command must be carried out.
     #[must_use]
     pub fn route(&self) -> Route<'_> {
         match self {
+            Self::Acl(_) => Route::Here,
+            Self::Audit(command) => command.route(),
             Self::Partition(command) => command.route(),
             Self::Group(command) => Route::Group(command.group()),
             Self::Coordinator(command) => command.route(),
@@ -90,4 +124,4 @@ pub(crate) use families;
 
 families!(Command: Partition(PartitionCommand), Topic(TopicCommand), Cluster(ClusterCommand), Config(ConfigCommand), Group(GroupCommand),
     Coordinator(CoordinatorCommand), Transaction(TransactionCommand), Producer(ProducerCommand),
-    Survey(SurveyCommand), Quota(QuotaCommand), Login(LoginCommand));
+    Survey(SurveyCommand), Quota(QuotaCommand), Login(LoginCommand), Acl(AclCommand), Audit(AuditCommand));

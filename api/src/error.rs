@@ -8,9 +8,14 @@
 use model::batch::BatchError;
 use model::offset::{LeaderEpoch, Offset};
 
+use crate::access::Denied;
+use crate::audit::AuditError;
+
 /// What the caller should do about an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
+    /// The caller lacks a right.
+    Denied,
     /// Try again later, as it is.
     Retry,
     /// Refresh metadata and try again.
@@ -28,6 +33,9 @@ pub enum Class {
 /// Why a partition-level command could not reach its partition; shared by several operations.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PartitionError {
+    /// The caller lacks a right.
+    #[error(transparent)]
+    Denied(#[from] Denied),
     /// No topic of that name, or no such partition of it.
     #[error("unknown topic or partition")]
     UnknownTopicOrPartition,
@@ -73,6 +81,7 @@ impl PartitionError {
             Self::FencedLeaderEpoch { .. } => Class::Fenced,
             Self::Storage(_) => Class::Storage,
             Self::Busy => Class::Retry,
+            Self::Denied(_) => Class::Denied,
         }
     }
 }
@@ -137,6 +146,11 @@ pub enum AppendError {
     /// The broker stopped before the batch was durable: the next start decides whether it is in the log.
     #[error("the broker stopped before the batch was durable")]
     TimedOut,
+    /// The user who created the topic has reached `max_stored_bytes`.
+    #[error(
+        "the creator of this topic has reached the quota max_stored_bytes: delete records or raise the quota"
+    )]
+    StoredBytes,
     /// The disk refuses new data until space is freed (reliability.md 2.7).
     #[error("the disk is nearly full: nothing is taken until space is freed")]
     DiskFull,
@@ -180,6 +194,9 @@ pub enum DeleteRecordsError {
 /// Why a metadata change was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MetadataError {
+    /// The caller lacks a right.
+    #[error(transparent)]
+    Denied(#[from] Denied),
     /// The name breaks the rules of kafka.md 4.6 or collides with another.
     #[error("invalid topic name: {0}")]
     InvalidTopic(String),
@@ -228,6 +245,12 @@ pub enum MetadataError {
     /// The client has created or deleted more than its quota allows, and has to wait.
     #[error("the quota controller_mutation_rate is used up for now")]
     QuotaExceeded,
+    /// No listener has logins, so there are no ACLs.
+    #[error("this broker has no ACLs because no listener has logins")]
+    SecurityDisabled,
+    /// The change was not made, because the audit log must have it first.
+    #[error(transparent)]
+    NotAudited(AuditError),
     /// The metadata log finds no room on its device; nothing was changed.
     #[error("the disk is full: metadata cannot be changed until space is freed")]
     NoRoom,
@@ -236,6 +259,9 @@ pub enum MetadataError {
 /// Why a consumer-group command failed.  spec: kafka.md 4.8
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GroupError {
+    /// The caller lacks a right.
+    #[error(transparent)]
+    Denied(#[from] Denied),
     /// The coordinator still reads its log.
     #[error("coordinator is loading")]
     Loading,
@@ -340,6 +366,9 @@ pub enum GroupError {
 /// Why a transaction does not do what is asked.  spec: kafka.md 4.10
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransactionError {
+    /// The caller lacks a right.
+    #[error(transparent)]
+    Denied(#[from] Denied),
     /// The coordinator still reads its log.
     #[error("the transaction coordinator is loading")]
     Loading,

@@ -6,7 +6,11 @@
 //! Source: architecture.md A5 and section 5.
 #![forbid(unsafe_code)]
 
+#[macro_use]
+mod numbered;
+
 pub mod access;
+pub mod acl;
 pub mod audit;
 pub mod catalogue;
 pub mod cluster;
@@ -31,6 +35,8 @@ pub mod token;
 pub mod topic;
 pub mod transaction;
 
+pub use acl::{AclCommand, AclReply};
+pub use audit::{AuditCommand, AuditReply};
 pub use catalogue::Catalogue;
 pub use cluster::{ClusterCommand, ClusterReply};
 pub use command::{Command, Route};

@@ -173,6 +173,14 @@ problems! {
     FOREIGN_PAGE = "RMQ-6002" 403 "a page of another site may not do this",
         "a browser sent the request for a page that is not from here",
         "do it on the broker's own page or with a program that is no browser";
+    /// The user lacks a right.
+    DENIED = "RMQ-6003" 403 "the user may not do this",
+        "no role and no ACL allows it, or an ACL denies it",
+        "ask an administrator; the verb acl why shows the entry that decides";
+    /// There are no logins, and so no rights.
+    SECURITY_DISABLED = "RMQ-6020" 409 "this broker has no logins",
+        "rights apply only where clients log in",
+        "start the broker with --login";
     /// The broker does not serve yet.
     STARTING = "RMQ-7001" 503 "the broker is starting",
         "it still reads what the last run left",

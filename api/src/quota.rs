@@ -28,17 +28,35 @@ pub enum Quota {
     Mutations,
     /// New connections, a second.
     Connections,
+    /// Open connections of a user.
+    OpenConnections,
+    /// Partitions of the topics that a user created.
+    Partitions,
+    /// Bytes stored in the topics that a user created.
+    StoredBytes,
 }
 
 impl Quota {
-    /// Every quota, in the order of their names.
-    pub const ALL: [Self; 5] = [
+    /// Every quota: the rates in the order of their names, then the totals.
+    pub const ALL: [Self; 8] = [
         Self::Connections,
         Self::Consumed,
         Self::Mutations,
         Self::Produced,
         Self::Work,
+        Self::OpenConnections,
+        Self::Partitions,
+        Self::StoredBytes,
     ];
+
+    /// Whether it limits a total of a user instead of a rate.
+    #[must_use]
+    pub const fn is_total(self) -> bool {
+        matches!(
+            self,
+            Self::OpenConnections | Self::Partitions | Self::StoredBytes
+        )
+    }
 
     /// As clients name it.
     #[must_use]
@@ -49,6 +67,9 @@ impl Quota {
             Self::Work => "request_percentage",
             Self::Mutations => "controller_mutation_rate",
             Self::Connections => "connection_creation_rate",
+            Self::OpenConnections => "max_connections",
+            Self::Partitions => "max_partitions",
+            Self::StoredBytes => "max_stored_bytes",
         }
     }
 
@@ -61,6 +82,9 @@ impl Quota {
             Self::Mutations => 2,
             Self::Produced => 3,
             Self::Work => 4,
+            Self::OpenConnections => 5,
+            Self::Partitions => 6,
+            Self::StoredBytes => 7,
         }
     }
 
@@ -73,6 +97,7 @@ impl Quota {
                 Duration::from_secs(10)
             }
             Self::Mutations => Duration::from_secs(11),
+            Self::OpenConnections | Self::Partitions | Self::StoredBytes => Duration::ZERO,
         }
     }
 
@@ -308,6 +333,15 @@ pub trait Till: Debug {
     fn admit(&self, now: Instant, address: IpAddr) -> Duration;
 }
 
+/// What one user holds on one core.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Open connections.
+    pub connections: u64,
+    /// Bytes in the topics that the user created.
+    pub stored_bytes: u64,
+}
+
 /// Everything that can be asked about quotas.
 #[derive(Debug)]
 pub enum QuotaCommand {
@@ -327,6 +361,15 @@ pub enum QuotaCommand {
         /// Accounts and charges.
         charges: Vec<(Account, f64)>,
     },
+    /// A core tells another one what users with limits hold on it.  Reply: [`QuotaReply::Counted`].
+    Count {
+        /// The core that counted.
+        from: ShardId,
+        /// The core that is told.
+        to: ShardId,
+        /// The users whose usage changed.
+        users: Vec<(String, Usage)>,
+    },
 }
 
 /// Everything that can be answered about quotas.
@@ -336,6 +379,8 @@ pub enum QuotaReply {
     Described(Vec<QuotaEntry>),
     /// To `Alter`.
     Altered(Vec<Result<(), MetadataError>>),
+    /// To `Count`.
+    Counted,
     /// To `Report`: what is left in each account, in the order of the charges; nothing from a core that stops.
     Kept {
         /// Who keeps them.
@@ -352,6 +397,7 @@ impl QuotaCommand {
         match self {
             Self::Describe(_) | Self::Alter { .. } => Route::Here,
             Self::Report { keeper, .. } => Route::Shard(*keeper),
+            Self::Count { to, .. } => Route::Shard(*to),
         }
     }
 
@@ -360,6 +406,7 @@ impl QuotaCommand {
     pub fn refused(&self, error: &MetadataError) -> QuotaReply {
         match self {
             Self::Describe(_) => QuotaReply::Described(Vec::new()),
+            Self::Count { .. } => QuotaReply::Counted,
             Self::Alter { changes, .. } => {
                 QuotaReply::Altered(vec![Err(error.clone()); changes.len()])
             }

@@ -6,8 +6,8 @@
 //! Source: architecture.md section 5, kafka.md section 4.
 
 use crate::{
-    ClusterReply, ConfigReply, CoordinatorReply, GroupReply, LoginReply, PartitionReply,
-    ProducerReply, QuotaReply, SurveyReply, TopicReply, TransactionReply,
+    AclReply, AuditReply, ClusterReply, ConfigReply, CoordinatorReply, GroupReply, LoginReply,
+    PartitionReply, ProducerReply, QuotaReply, SurveyReply, TopicReply, TransactionReply,
 };
 
 /// Everything that can be answered.
@@ -35,8 +35,12 @@ pub enum Reply {
     Quota(QuotaReply),
     /// Who somebody is.
     Login(LoginReply),
+    /// About ACLs.
+    Acl(AclReply),
+    /// About the audit log.
+    Audit(AuditReply),
 }
 
 crate::command::families!(Reply: Partition(PartitionReply), Topic(TopicReply), Cluster(ClusterReply), Config(ConfigReply), Group(GroupReply),
     Coordinator(CoordinatorReply), Transaction(TransactionReply), Producer(ProducerReply),
-    Survey(SurveyReply), Quota(QuotaReply), Login(LoginReply));
+    Survey(SurveyReply), Quota(QuotaReply), Login(LoginReply), Acl(AclReply), Audit(AuditReply));

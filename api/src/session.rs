@@ -17,7 +17,8 @@ use model::ids::{ConnectionId, ShardId};
 use model::meter::table::DoorMeters;
 use model::time::{Instant, Now};
 
-use crate::access::Principal;
+use crate::access::{Authorizer, Principal};
+use crate::audit::AuditEvent;
 use crate::quota::Till;
 use crate::{Command, Reply, Ticket};
 
@@ -40,6 +41,8 @@ pub struct ConnectionContext {
     pub user: Option<Arc<str>>,
     /// Where its requests are charged; `None` where there are no quotas.
     pub till: Option<Rc<dyn Till>>,
+    /// The guard of its core; `None` where rights are not enforced.
+    pub authorizer: Option<Rc<dyn Authorizer>>,
 }
 
 /// Makes the session of a new connection. Handed to the shell by the root package.
@@ -50,6 +53,7 @@ pub type SessionFactory = Arc<dyn Fn(ConnectionContext, Now) -> Box<dyn Session>
 pub struct CommandSink {
     queue: VecDeque<(Ticket, Command)>,
     principal: Option<Arc<Principal>>,
+    events: Vec<AuditEvent>,
 }
 
 impl CommandSink {
@@ -62,6 +66,23 @@ impl CommandSink {
     #[inline]
     pub fn take_principal(&mut self) -> Option<Arc<Principal>> {
         self.principal.take()
+    }
+
+    /// Hands an event to the audit log, if there is one.
+    pub fn note(&mut self, event: AuditEvent) {
+        self.events.push(event);
+    }
+
+    /// The events that were noted since the last call.
+    pub fn take_events(&mut self) -> Vec<AuditEvent> {
+        std::mem::take(&mut self.events)
+    }
+
+    /// Whether a principal or an event waits to be taken.
+    #[inline]
+    #[must_use]
+    pub fn has_news(&self) -> bool {
+        self.principal.is_some() || !self.events.is_empty()
     }
 
     /// Appends a command.

@@ -5,10 +5,13 @@
 //! Invariants: a command that was taken is answered once, unless it has no reply.
 //! Source: gateway.md 1.
 
+use std::sync::Arc;
+
 use model::ids::{ConnectionId, ShardId};
 use model::time::Instant;
 
-use crate::{Caller, Command, Reply, Ticket};
+use crate::access::Principal;
+use crate::{Caller, Command, Origin, Reply, Ticket};
 
 /// What a connection's number of such a thread has set, and a socket's never.
 const GUEST_BIT: u64 = 1 << 63;
@@ -58,14 +61,14 @@ pub trait Submit: Send {
     /// The time by the cores' clock, for commands that name an instant.
     fn now(&self) -> Instant;
 
-    /// Hands a command to the home core of `caller`.
+    /// Hands a command to the home core of its caller, which judges it by the rights of `principal`.
     ///
     /// # Errors
     /// The command comes back if that core has as many of this thread's as it takes; a reply makes room.
     fn submit(
         &mut self,
-        caller: Caller,
-        ticket: Ticket,
+        origin: Origin,
+        principal: Arc<Principal>,
         command: Command,
     ) -> Result<(), Box<Command>>;
 

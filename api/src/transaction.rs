@@ -5,6 +5,8 @@
 //! Invariants: a transaction is found by its transactional id, never by a connection.
 //! Source: kafka.md 4.10; KIP-98, KIP-360, KIP-890.
 
+use std::collections::BTreeSet;
+
 use model::ids::{PartitionId, ProducerEpoch, ProducerId};
 use model::time::Timestamp;
 
@@ -131,6 +133,8 @@ pub enum TransactionReply {
     Done(Result<(), TransactionError>),
     /// To `Add`: nothing was added, since these do not exist.
     Missing(Vec<NamedPartition>),
+    /// To `Add`: nothing was added, since the caller may not write to these topics.
+    Forbidden(BTreeSet<String>),
     /// To `Describe`.
     Described(Result<TransactionView, TransactionError>),
 }
@@ -223,7 +227,7 @@ impl TransactionReply {
     pub const fn failed(&self, error: TransactionError) -> Self {
         match self {
             Self::Identity(_) => Self::Identity(Err(error)),
-            Self::Done(_) | Self::Missing(_) => Self::Done(Err(error)),
+            Self::Done(_) | Self::Missing(_) | Self::Forbidden(_) => Self::Done(Err(error)),
             Self::Described(_) => Self::Described(Err(error)),
         }
     }

@@ -5,8 +5,10 @@
 //! Invariants: values were validated when they were parsed.
 //! Source: kafka.md 4.12, features.md 3.2.
 
+use api::access::Policy;
 use model::ids::BrokerId;
 
+use crate::audit::AuditConfig;
 use crate::login::LoginConfig;
 
 /// Everything the operator sets that the core must know.
@@ -18,6 +20,10 @@ pub struct BrokerConfig {
     pub cluster_id: String,
     /// `login.*` and `oauth.*`.
     pub login: LoginConfig,
+    /// Whether and how rights are enforced.
+    pub access: Policy,
+    /// The audit log, which is written while rights are enforced.
+    pub audit: AuditConfig,
     /// `num.partitions`.
     pub partitions_default: u32,
     /// `default.replication.factor`.
@@ -52,6 +58,8 @@ impl Default for BrokerConfig {
             broker: BrokerId::new(1),
             cluster_id: String::new(),
             login: LoginConfig::default(),
+            access: Policy::default(),
+            audit: AuditConfig::default(),
             partitions_default: 1,
             replication_factor_default: 1,
             auto_create_topics: true,

@@ -27,6 +27,7 @@ pub mod wire;
 use std::collections::{BTreeMap, VecDeque};
 
 use api::Origin;
+use api::access::Principal;
 use api::metadata::TopicKey;
 use model::batch::Outcome;
 use model::ids::{MetaIndex, PartitionId, ProducerId, TopicId, TopicPartition};
@@ -65,6 +66,17 @@ pub trait Topics {
         TopicsVersion::default()
     }
 
+    /// Whether rights decide which topics a member sees.
+    fn is_guarded(&self) -> bool {
+        false
+    }
+
+    /// Whether a principal may describe a topic.
+    fn is_visible(&self, principal: &Principal, topic: &str) -> bool {
+        let _ = (principal, topic);
+        true
+    }
+
     /// The first names after one, in order. There is nothing to do where nobody asks.
     fn names_after(&self, name: &str, count: usize) -> Vec<String> {
         let _ = (name, count);
@@ -90,6 +102,8 @@ pub struct TopicsVersion {
     pub partitions: u64,
     /// Index of the entry that deleted the last one.
     pub deleted: MetaIndex,
+    /// Edition of the ACLs, which decide what a regular expression may match.
+    pub acls: u64,
 }
 
 /// When, from where and for which partition a command came.

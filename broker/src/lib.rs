@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 pub mod admission;
+pub mod audit;
 pub mod config;
 pub mod coordinator;
 pub mod deadlines;
@@ -18,10 +19,12 @@ pub mod partition;
 pub mod ports;
 pub mod quota;
 pub mod router;
+pub mod security;
 pub mod shard;
 pub mod txn;
 
 pub use config::BrokerConfig;
 pub use ports::{ControlPort, CoreMessage, CorePort, Proposal, Wish};
 pub use router::Router;
+pub use security::Guard;
 pub use shard::{Input, Output, Shard, ShardConfig};

@@ -5,6 +5,7 @@
 //! Invariants: the same commands give the same image and the same encoded snapshot on every broker.
 //! Source: reliability.md 1.3, 1.11; kafka.md 4.6, 4.12.
 
+pub mod acls;
 pub mod apply;
 mod catalogue;
 pub mod codec;
@@ -13,6 +14,7 @@ mod decoys;
 pub mod image;
 mod internal;
 pub mod names;
+mod owners;
 pub mod placement;
 pub mod plan;
 pub mod quotas;
@@ -27,6 +29,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use api::acl::Acl;
 use api::error::MetadataError;
 use api::metadata::ConfigChange;
 use model::ids::{BrokerId, PartitionId, ProducerId, TopicId};
@@ -35,7 +38,7 @@ use model::offset::LeaderEpoch;
 pub use apply::StateMachine;
 pub use configs::describe::describe_configs;
 pub use image::{BrokerState, Image};
-pub use internal::{offsets_topic, transactions_topic};
+pub use internal::{audit_topic, offsets_topic, transactions_topic};
 pub use names::{TRANSACTIONS_TOPIC, is_internal};
 pub use plan::{
     describe_created, plan_alter, plan_create, plan_create_all, plan_create_partitions, plan_delete,
@@ -108,6 +111,14 @@ pub enum MetadataCommand {
     },
     /// Create topics; each succeeds or fails on its own.
     CreateTopics(Vec<TopicSpec>),
+    /// Create topics that count towards the limits of this user.
+    CreateOwnedTopics(String, Vec<TopicSpec>),
+    /// Add ACL entries.
+    CreateAcls(Vec<Acl>),
+    /// Remove ACL entries.
+    DeleteAcls(Vec<Acl>),
+    /// Keep the newest signed head of a broker's audit log, as its record reads.
+    KeepAuditHead(BrokerId, String),
     /// Delete topics by id.
     DeleteTopics(Vec<TopicId>),
     /// Add partitions: (topic name, replicas of each new partition, expected old count).
@@ -131,7 +142,7 @@ pub enum MetadataCommand {
 pub enum MetadataResult {
     /// To `RegisterBroker`.
     Registered,
-    /// To `CreateTopics`, `DeleteTopics`, `CreatePartitions`, `AlterConfigs`, `AlterQuotas`, `AlterUsers`.
+    /// To every command with elements.
     Each(Vec<Result<(), MetadataError>>),
     /// To `AllocateProducerIds`: first id of the block of `limits::PRODUCER_ID_BLOCK`.
     ProducerIds(ProducerId),
@@ -155,6 +166,10 @@ pub enum Change {
     BrokersChanged,
     /// Configs of a group or of a subscription changed; whoever goes by them looks them up.
     NamedConfigChanged,
+    /// ACL entries came or went.
+    AclsChanged,
+    /// An audit log has a newer head.
+    AuditHeadChanged,
     /// Quotas of clients changed.
     QuotasChanged,
     /// A user has other credentials.

@@ -12,8 +12,10 @@ mod control;
 mod directory;
 mod fetch;
 mod groups;
+mod guard;
 mod login;
 mod lookup;
+mod notary;
 mod producer_ids;
 mod proposals;
 mod quotas;
@@ -45,10 +47,13 @@ use crate::login::Logins;
 use crate::metadata::{Image, telemetry};
 use crate::ports::{CoreMessage, Proposal};
 use crate::quota::Ledger;
+use crate::security::Guard;
 use crate::txn::{TransactionConfig, Transactions};
 use directory::Directory;
 use fetch::Retries;
 use groups::ImageTopics;
+use guard::Weighing;
+use notary::Notary;
 use producer_ids::ProducerIds;
 use proposals::Proposals;
 use stop::Phase;
@@ -111,9 +116,9 @@ pub enum Output {
         /// What.
         reply: Reply,
     },
-    /// Have a command carried out as if a client had asked; the answer comes back as [`Input::Answered`].
+    /// Have a command carried out without judging it. The shard's own answers come back as [`Input::Answered`].
     Ask {
-        /// The shard itself.
+        /// The shard itself, or a client whose command the guard has judged and held.
         origin: Origin,
         /// What is asked; in a box, for this is the rarest and largest output.
         command: Box<Command>,
@@ -139,6 +144,12 @@ enum Due {
     Proposal(u64),
     /// Somebody waits for a producer id.
     ProducerId(Origin),
+    /// Stored bytes are added up.
+    Weighing,
+    /// The audit log is signed.
+    AuditHead,
+    /// The orderly stop begins.
+    Stop,
 }
 
 /// One core's broker.
@@ -156,6 +167,9 @@ pub struct Shard {
     proposals: Proposals,
     producer_ids: ProducerIds,
     quotas: Rc<Ledger>,
+    guard: Option<Rc<Guard>>,
+    notary: Notary,
+    weighing: Weighing,
     prng: Prng,
     logins: Logins,
     outputs: VecDeque<Output>,
@@ -181,6 +195,15 @@ impl Shard {
         let groups = Groups::new(GroupConfig::from(&*config.broker), prng.next_u64());
         let transactions = Transactions::new(TransactionConfig::from(&image, &config.broker));
         let quotas = Ledger::new(config.shard, config.shards, image.quotas().clone());
+        let meters = Arc::<ShardMeters>::default();
+        let guard = config.broker.access.is_enforced.then(|| {
+            Guard::new(
+                config.shard,
+                Arc::clone(&config.broker),
+                Arc::clone(&image),
+                Arc::clone(&meters),
+            )
+        });
         let mut shard = Self {
             config,
             store,
@@ -194,13 +217,17 @@ impl Shard {
             proposals: Proposals::default(),
             producer_ids: ProducerIds::default(),
             quotas: Rc::new(quotas),
+            guard: guard.map(Rc::new),
+            notary: Notary::default(),
+            weighing: Weighing::default(),
             prng,
             logins,
             outputs: VecDeque::new(),
             phase: Phase::Running,
-            meters: Arc::default(),
+            meters,
         };
         shard.reconcile(now);
+        shard.begin_weighing(now);
         shard.settle(now);
         shard
     }
@@ -244,9 +271,14 @@ impl Shard {
             self.store.poll_timeout(),
         ];
         let due = sources.into_iter().flatten().min();
-        match self.quotas.edition() {
-            0 => due,
-            _ => due.into_iter().chain(self.quotas.poll_timeout()).min(),
+        let guard = self.guard.as_ref().and_then(|guard| guard.poll_timeout());
+        match (self.quotas.edition(), guard) {
+            (0, None) => due,
+            _ => due
+                .into_iter()
+                .chain(guard)
+                .chain(self.quotas.poll_timeout())
+                .min(),
         }
     }
 
@@ -291,6 +323,8 @@ impl Shard {
             Command::Transaction(command) => {
                 self.handle_transaction_command(now, origin, command);
             }
+            Command::Acl(command) => self.handle_acl_command(now, origin, command),
+            Command::Audit(command) => self.handle_audit_command(now, origin, command),
             Command::Survey(command) => self.handle_survey_command(origin, command),
             Command::Quota(command) => self.handle_quota_command(now, origin, command),
             Command::Login(command) => self.handle_login_command(now, origin, command),
@@ -329,10 +363,14 @@ impl Shard {
                 Due::Fetch(log, origin) => self.expire_fetch(now, log, origin),
                 Due::Proposal(id) => self.expire_proposal(id),
                 Due::ProducerId(origin) => self.expire_producer_id(origin),
+                Due::Weighing => self.weigh(now),
+                Due::AuditHead => self.sign_chain(now),
+                Due::Stop => self.begin_stop(now),
             }
         }
         self.report_charges(now);
-        let topics = ImageTopics(&self.image);
+        self.serve_guard(now);
+        let topics = ImageTopics(&self.image, &self.config.broker);
         self.groups.handle_timeout(now, &topics);
         self.transactions.handle_timeout(now, &topics);
         self.store.handle_timeout(now)

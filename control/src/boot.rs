@@ -5,11 +5,14 @@
 //! Invariants: every entry that was committed before this start is applied before the broker registers.
 //! Source: kafka.md 3.8 and 4.5, ADR-0007.
 
+use api::acl::{ADMIN, Acl};
+use api::audit::AUDIT_TOPIC;
 use api::error::MetadataError;
+use api::metadata::NewTopic;
 use broker::metadata::codec::encode_command;
 use broker::metadata::users::plan_user;
 use broker::metadata::{
-    MetadataCommand, MetadataResult, OFFSETS_TOPIC, offsets_topic, plan_create_all,
+    MetadataCommand, MetadataResult, OFFSETS_TOPIC, audit_topic, offsets_topic, plan_create_all,
 };
 use model::prng::Prng;
 
@@ -26,7 +29,22 @@ pub(crate) async fn boot(voter: &mut Voter, config: &ControlConfig) -> Result<()
     }
     register(voter, config, prng.bytes16()).await?;
     if voter.image().topic_by_name(OFFSETS_TOPIC).is_none() {
-        create_offsets_topic(voter, config, &mut prng).await?;
+        let topic = (
+            offsets_topic(&config.broker),
+            "creation of the offsets topic",
+        );
+        create_topic(voter, config, topic, &mut prng).await?;
+    }
+    // A topic of this name that clients made in an older release stops the start: its creation is refused.
+    let audit = voter.image().topic_by_name(AUDIT_TOPIC);
+    if config.broker.access.is_enforced && !audit.is_some_and(|topic| topic.is_internal) {
+        create_topic(
+            voter,
+            config,
+            (audit_topic(), "creation of the audit topic"),
+            &mut prng,
+        )
+        .await?;
     }
     if let Some(first_user) = &config.first_user
         && voter.image().users().next().is_none()
@@ -61,17 +79,16 @@ async fn register(
     commit(voter, &command, "registration of the broker").await
 }
 
-async fn create_offsets_topic(
+async fn create_topic(
     voter: &mut Voter,
     config: &ControlConfig,
+    (topic, what): (NewTopic, &'static str),
     prng: &mut Prng,
 ) -> Result<(), ControlError> {
-    const WHAT: &str = "creation of the offsets topic";
-    let topic = offsets_topic(&config.broker);
     let planned = plan_create_all(voter.image(), &config.broker, &[topic], prng);
     let specs: Result<Vec<_>, MetadataError> = planned.into_iter().collect();
-    let specs = specs.map_err(|source| ControlError::Refused { what: WHAT, source })?;
-    commit(voter, &MetadataCommand::CreateTopics(specs), WHAT).await
+    let specs = specs.map_err(|source| ControlError::Refused { what, source })?;
+    commit(voter, &MetadataCommand::CreateTopics(specs), what).await
 }
 
 async fn create_first_user(
@@ -84,6 +101,11 @@ async fn create_first_user(
     let planned = credentials.iter().map(|one| plan_user(image, one));
     let planned: Result<Vec<_>, MetadataError> = planned.collect();
     let planned = planned.map_err(|source| ControlError::Refused { what: WHAT, source })?;
+    // The role comes first: a start that ends between the two makes the user again.
+    let roles = credentials
+        .iter()
+        .map(|one| Acl::membership(&one.user, ADMIN));
+    commit(voter, &MetadataCommand::CreateAcls(roles.collect()), WHAT).await?;
     commit(voter, &MetadataCommand::AlterUsers(planned), WHAT).await
 }
 

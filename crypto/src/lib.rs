@@ -9,6 +9,7 @@
 mod fingerprint;
 pub mod jwt;
 pub mod scram;
+pub mod signature;
 mod stream;
 
 pub use fingerprint::{Fingerprint, Fingerprints};

@@ -180,6 +180,7 @@ fn join(who: u8, subscription: &[u8]) -> Join {
 fn beat(who: u8, pattern: &[u8]) -> Beat {
     let (member, instance, wish) = member(who);
     Beat {
+        principal: None,
         group: GROUP.into(),
         member,
         wish,

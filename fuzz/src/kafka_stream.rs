@@ -53,6 +53,7 @@ pub(crate) fn context() -> ConnectionContext {
         local: address(9_092),
         meters: Arc::default(),
         user: None,
+        authorizer: None,
         till: None,
     }
 }

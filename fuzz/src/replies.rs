@@ -5,6 +5,7 @@
 //! Invariants: kind, order and number of elements are what the command asks for.
 //! Source: the contract of `api::Reply`.
 
+use api::acl::Acl;
 use api::cluster::{QuorumMember, QuorumView, TelemetryPlan};
 use api::error::{
     AppendError, GroupError, MetadataError, PartitionError, ReadError, TransactionError,
@@ -22,10 +23,10 @@ use api::quota::{Quota, QuotaEntity, Rate, Whom};
 use api::topic::DeletedTopic;
 use api::transaction::{Identity, TransactionListing, TransactionState, TransactionView};
 use api::{
-    ClusterCommand, ClusterReply, Command, ConfigCommand, ConfigReply, CoordinatorCommand,
-    CoordinatorReply, GroupCommand, GroupReply, LoginCommand, LoginReply, PartitionCommand,
-    PartitionReply, ProducerCommand, ProducerReply, QuotaCommand, QuotaReply, Reply, TopicCommand,
-    TopicReply, TransactionCommand, TransactionReply,
+    AclCommand, AclReply, ClusterCommand, ClusterReply, Command, ConfigCommand, ConfigReply,
+    CoordinatorCommand, CoordinatorReply, GroupCommand, GroupReply, LoginCommand, LoginReply,
+    PartitionCommand, PartitionReply, ProducerCommand, ProducerReply, QuotaCommand, QuotaReply,
+    Reply, TopicCommand, TopicReply, TransactionCommand, TransactionReply,
 };
 use bytes::Bytes;
 use model::batch::{BatchBuilder, NewRecord};
@@ -56,13 +57,24 @@ pub(crate) fn reply_to(command: &Command, prng: &mut Prng) -> Option<Reply> {
         Command::Coordinator(command) => coordinator_reply(command, fails).into(),
         Command::Transaction(command) => transaction_reply(command, fails).into(),
         Command::Login(command) => login_reply(command, fails).into(),
+        Command::Acl(command) => acl_reply(command, fails).into(),
         // No Kafka request asks for one.
+        Command::Audit(command) => command.refused().into(),
         Command::Survey(command) => command.refused(GroupError::NotAvailable).into(),
         Command::Producer(ProducerCommand::InitId) => {
             let identity = (ProducerId::new(1_000), ProducerEpoch::new(0));
             ProducerReply::Id(or_metadata(fails, || identity)).into()
         }
     })
+}
+
+fn acl_reply(command: &AclCommand, fails: bool) -> AclReply {
+    let found = or_metadata(fails, || vec![Acl::membership("anna", "admin")]);
+    match command {
+        AclCommand::Describe(_) => AclReply::Described(found),
+        AclCommand::Create(acls) => AclReply::Created(vec![found.map(drop); acls.len()]),
+        AclCommand::Delete(filters) => AclReply::Deleted(vec![found; filters.len()]),
+    }
 }
 
 fn quorum() -> (QuorumView, Vec<BrokerEndpoint>) {
@@ -466,7 +478,9 @@ fn quota_reply(command: &QuotaCommand, fails: bool) -> QuotaReply {
             QuotaReply::Altered(changes.iter().map(|_| or_metadata(fails, || ())).collect())
         }
         // Only cores ask for it.
-        QuotaCommand::Report { .. } => command.refused(&MetadataError::TimedOut),
+        QuotaCommand::Report { .. } | QuotaCommand::Count { .. } => {
+            command.refused(&MetadataError::TimedOut)
+        }
     }
 }
 

@@ -12,8 +12,9 @@ use std::os::fd::OwnedFd;
 use std::rc::Rc;
 use std::time::Duration;
 
+use api::access::{Principal, Proof};
 use api::problem::{BUSY, NO_ANSWER};
-use api::{Caller, Command, PartitionCommand, Problem, Reply, Route, Submit, Ticket};
+use api::{Caller, Command, Origin, PartitionCommand, Problem, Reply, Route, Submit, Ticket};
 use model::ids::ShardId;
 use model::limits::guest::UNANSWERED_MAX;
 use model::limits::http::ANSWER_TIME_MAX;
@@ -133,10 +134,14 @@ impl Cores {
         {
             return Err(Problem::new(BUSY, "too many readers wait for records"));
         }
-        let taken = self
-            .submit
-            .borrow_mut()
-            .submit(caller, Ticket(number), command);
+        let taken = self.submit.borrow_mut().submit(
+            Origin {
+                caller,
+                ticket: Ticket(number),
+            },
+            itself(),
+            command,
+        );
         if taken.is_err() {
             return Err(Problem::new(BUSY, "the cores take no more questions now"));
         }
@@ -175,6 +180,10 @@ impl Cores {
     }
 }
 
+fn itself() -> std::sync::Arc<Principal> {
+    Principal::new("http", [127, 0, 0, 1].into(), Proof::Broker).into()
+}
+
 /// What ends a fetch that waits.
 fn call_back(command: &Command, ticket: Ticket) -> Option<Command> {
     let Command::Partition(PartitionCommand::Fetch(fetch)) = command else {
@@ -209,7 +218,16 @@ impl Drop for Asked<'_> {
             // If there is no room the fetch ends by its own deadline.
             let ticket = Ticket(self.number);
             let mut submit = self.cores.submit.borrow_mut();
-            submit.submit(self.caller, ticket, command).ok();
+            submit
+                .submit(
+                    Origin {
+                        caller: self.caller,
+                        ticket,
+                    },
+                    itself(),
+                    command,
+                )
+                .ok();
         }
     }
 }

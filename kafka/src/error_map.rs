@@ -8,6 +8,7 @@
 #[cfg(test)]
 mod tests;
 
+use api::access::{Denied, ResourceKind};
 use api::error::{
     AppendError, DeleteRecordsError, GroupError, MetadataError, PartitionError, ReadError,
     TransactionError,
@@ -42,6 +43,9 @@ pub(crate) enum Code {
     InvalidSessionTimeout = 26,
     RebalanceInProgress = 27,
     InvalidCommitOffsetSize = 28,
+    TopicAuthorizationFailed = 29,
+    GroupAuthorizationFailed = 30,
+    ClusterAuthorizationFailed = 31,
     InvalidTimestamp = 32,
     UnsupportedSaslMechanism = 33,
     IllegalSaslState = 34,
@@ -60,6 +64,7 @@ pub(crate) enum Code {
     InvalidTransactionTimeout = 50,
     ConcurrentTransactions = 51,
     TransactionalIdAuthorizationFailed = 53,
+    SecurityDisabled = 54,
     OperationNotAttempted = 55,
     KafkaStorageError = 56,
     LogDirNotFound = 57,
@@ -134,9 +139,22 @@ impl Code {
     }
 }
 
+/// Of a missing right.
+pub(crate) const fn denied(denied: Denied) -> Code {
+    match denied.kind {
+        ResourceKind::Topic => Code::TopicAuthorizationFailed,
+        ResourceKind::Group => Code::GroupAuthorizationFailed,
+        ResourceKind::TransactionalId => Code::TransactionalIdAuthorizationFailed,
+        ResourceKind::Cluster | ResourceKind::DelegationToken | ResourceKind::User => {
+            Code::ClusterAuthorizationFailed
+        }
+    }
+}
+
 /// Of a transaction, as its coordinator answers.
 pub(crate) const fn transaction(error: TransactionError) -> Code {
     match error {
+        TransactionError::Denied(right) => denied(right),
         TransactionError::Loading => Code::CoordinatorLoadInProgress,
         TransactionError::NotCoordinator => Code::NotCoordinator,
         TransactionError::NotAvailable => Code::CoordinatorNotAvailable,
@@ -174,6 +192,7 @@ fn partition_read(error: &PartitionError) -> Code {
 
 fn partition(error: &PartitionError) -> Code {
     match error {
+        PartitionError::Denied(right) => denied(*right),
         PartitionError::UnknownTopicOrPartition => Code::UnknownTopicOrPartition,
         PartitionError::UnknownTopicId => Code::UnknownTopicId,
         PartitionError::NotLeader => Code::NotLeaderOrFollower,
@@ -215,6 +234,7 @@ pub(crate) fn append(error: &AppendError) -> Code {
         // Retriable in every producer, without a new lookup of the leader.
         AppendError::Transaction(error) => not_in_transaction(*error, Code::NotEnoughReplicas),
         AppendError::InternalTopic => Code::InvalidTopicException,
+        AppendError::StoredBytes => Code::PolicyViolation,
         AppendError::TimedOut => Code::RequestTimedOut,
         // Retriable: space may be freed, and another broker may lead by then.
         AppendError::DiskFull => Code::KafkaStorageError,
@@ -241,6 +261,8 @@ pub(crate) fn delete_records(error: &DeleteRecordsError) -> Code {
 /// Of a metadata change or lookup.
 pub(crate) fn metadata(error: &MetadataError) -> Code {
     match error {
+        MetadataError::Denied(right) => denied(*right),
+        MetadataError::SecurityDisabled => Code::SecurityDisabled,
         MetadataError::InvalidTopic(_) => Code::InvalidTopicException,
         MetadataError::TopicExists(_) => Code::TopicAlreadyExists,
         MetadataError::UnknownTopic => Code::UnknownTopicOrPartition,
@@ -256,13 +278,14 @@ pub(crate) fn metadata(error: &MetadataError) -> Code {
         MetadataError::DeletionDisabled => Code::TopicDeletionDisabled,
         MetadataError::TimedOut => Code::RequestTimedOut,
         MetadataError::QuotaExceeded => Code::ThrottlingQuotaExceeded,
-        MetadataError::NoRoom => Code::KafkaStorageError,
+        MetadataError::NoRoom | MetadataError::NotAudited(_) => Code::KafkaStorageError,
     }
 }
 
 /// Of a consumer-group command.
 pub(crate) fn group(error: GroupError) -> Code {
     match error {
+        GroupError::Denied(right) => denied(right),
         GroupError::Loading => Code::CoordinatorLoadInProgress,
         GroupError::NotCoordinator => Code::NotCoordinator,
         // A commit that could not be made durable is tried again after a new lookup.

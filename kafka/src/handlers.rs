@@ -5,6 +5,7 @@
 //! Invariants: every element of a request is answered, found or not, in the order asked for.
 //! Source: kafka.md section 4.
 
+mod acls;
 mod add_offsets_to_txn;
 mod add_partitions_to_txn;
 mod alter_client_quotas;
@@ -54,6 +55,7 @@ mod offset_fetch;
 mod offset_for_leader_epoch;
 mod produce;
 mod push_telemetry;
+mod rights;
 mod sasl;
 mod scram_credentials;
 mod streams_group_describe;
@@ -99,6 +101,9 @@ pub(crate) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         ApiKey::DeleteRecords => delete_records::start(call, request),
         ApiKey::InitProducerId => init_producer_id::start(call, request),
         ApiKey::OffsetForLeaderEpoch => offset_for_leader_epoch::start(call, request),
+        ApiKey::DescribeAcls => in_turn(call, request, acls::describe),
+        ApiKey::CreateAcls => in_turn(call, request, acls::create),
+        ApiKey::DeleteAcls => in_turn(call, request, acls::delete),
         ApiKey::DescribeConfigs => in_turn(call, request, describe_configs::start),
         ApiKey::AlterConfigs => alter_configs::start(call, request),
         ApiKey::CreatePartitions => create_partitions::start(call, request),

@@ -280,6 +280,12 @@ impl Session for KafkaSession {
         received: &mut BytesMut,
         out: &mut CommandSink,
     ) -> Result<(), SessionError> {
+        // The first request may come in the turn of the login, and its handler may ask the guard at once.
+        if let Some(guard) = &self.context.authorizer
+            && let Some(principal) = out.take_principal()
+        {
+            guard.enter(now, self.context.connection, principal);
+        }
         while self.reading == Reading::Open && !self.is_full() {
             let outcome = match frame::length(received, self.config.frame_bytes_max) {
                 Ok(Some(total)) if received.len() >= total => {

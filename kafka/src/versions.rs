@@ -42,6 +42,9 @@ pub enum ApiKey {
     EndTxn = 26,
     WriteTxnMarkers = 27,
     TxnOffsetCommit = 28,
+    DescribeAcls = 29,
+    CreateAcls = 30,
+    DeleteAcls = 31,
     DescribeConfigs = 32,
     AlterConfigs = 33,
     AlterReplicaLogDirs = 34,
@@ -226,6 +229,11 @@ pub const TABLE: &[Api] = &[
     api(ApiKey::WriteTxnMarkers, "WriteTxnMarkers", (1, 2), Some(1), BULK)
         .note("for operators, who end a hanging transaction with it"),
     api(ApiKey::TxnOffsetCommit, "TxnOffsetCommit", (0, 6), Some(3), BULK),
+    api(ApiKey::DescribeAcls, "DescribeAcls", (1, 3), Some(2), SMALL)
+        .note("SECURITY_DISABLED where no listener has logins; [rights.md](rights.md) says what each API needs"),
+    api(ApiKey::CreateAcls, "CreateAcls", (1, 3), Some(2), SMALL)
+        .note("a host may be a network, and a principal a role"),
+    api(ApiKey::DeleteAcls, "DeleteAcls", (1, 3), Some(2), SMALL),
     api(ApiKey::DescribeConfigs, "DescribeConfigs", (1, 4), Some(4), SMALL)
         .note("of topics, brokers, groups and client metrics"),
     api(ApiKey::AlterConfigs, "AlterConfigs", (0, 2), Some(2), SMALL).note("of topics, brokers, groups and client metrics"),
@@ -340,7 +348,7 @@ const PAGE_TAIL: &str = "
 - Two-phase commit of transactions (KIP-939).
 - Replication: a topic has one replica, on this broker.
 - Share groups (KIP-932).
-- ACLs: whoever logs in may do everything. SASL mechanism GSSAPI.
+- SASL mechanism GSSAPI.
 - Message formats v0 and v1 (removed in Kafka 4.0 as well).
 - Fetch from a follower (KIP-392): `preferred_read_replica` is always -1.
 

@@ -8,6 +8,7 @@
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 
+use api::access::Principal;
 use api::{Caller, Command, Origin, PartitionCommand, Reply, Submit, Ticket};
 use model::limits::guest::{QUEUE_MAX, UNANSWERED_MAX};
 use model::time::Instant;
@@ -16,10 +17,13 @@ use rtrb::{Consumer, Producer, PushError, RingBuffer};
 use crate::clock::Clock;
 use crate::waker::Waker;
 
+/// A command, and whose rights count for it.
+type Asked = (Origin, Arc<Principal>, Command);
+
 /// The way to one core and back.
 #[derive(Debug)]
 struct Link {
-    commands: Producer<(Origin, Command)>,
+    commands: Producer<Asked>,
     replies: Consumer<(Origin, Reply)>,
     unanswered: usize,
     core: Arc<Waker>,
@@ -38,7 +42,7 @@ pub struct Guest {
 /// A core's end.
 #[derive(Debug)]
 pub(crate) struct Seat {
-    commands: Consumer<(Origin, Command)>,
+    commands: Consumer<Asked>,
     replies: Producer<(Origin, Reply)>,
     guest: Arc<Waker>,
     has_answered: bool,
@@ -94,10 +98,11 @@ impl Submit for Guest {
 
     fn submit(
         &mut self,
-        caller: Caller,
-        ticket: Ticket,
+        origin: Origin,
+        principal: Arc<Principal>,
         command: Command,
     ) -> Result<(), Box<Command>> {
+        let caller = origin.caller;
         assert!(caller.is_guest(), "replies of connections go elsewhere");
         let home = usize::from(caller.shard.get());
         let Some(link) = self.links.get_mut(home) else {
@@ -110,13 +115,13 @@ impl Submit for Guest {
             command,
             Command::Partition(PartitionCommand::CancelFetch { .. })
         );
-        match link.commands.push((Origin { caller, ticket }, command)) {
+        match link.commands.push((origin, principal, command)) {
             Ok(()) => {
                 link.unanswered += usize::from(!is_call_back);
                 link.core.wake();
                 Ok(())
             }
-            Err(PushError::Full((_, command))) => Err(Box::new(command)),
+            Err(PushError::Full((.., command))) => Err(Box::new(command)),
         }
     }
 
@@ -145,7 +150,7 @@ impl Submit for Guest {
 
 impl Seat {
     /// The oldest command.
-    pub(crate) fn take(&mut self) -> Option<(Origin, Command)> {
+    pub(crate) fn take(&mut self) -> Option<Asked> {
         self.commands.pop().ok()
     }
 

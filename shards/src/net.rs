@@ -14,9 +14,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::access::Authorizer;
 use api::quota::{Quota, Till};
 use api::session::Parcel;
-use api::{CommandSink, ConnectionContext, Reply, SessionFactory, Ticket};
+use api::{CommandSink, ConnectionContext, Reply, SessionError, SessionFactory, Ticket};
 use broker::admission::Admission;
 use bytes::BytesMut;
 use model::fatal::Fatal;
@@ -60,6 +61,8 @@ pub(crate) struct NetConfig {
     pub(crate) meters: CoreMeters,
     /// Where connections are charged.
     pub(crate) till: Option<Rc<dyn Till>>,
+    /// The guard of this core.
+    pub(crate) authorizer: Option<Rc<dyn Authorizer>>,
 }
 
 /// The connections of one core.
@@ -146,8 +149,8 @@ impl Net {
         let Some(slot) = self.slots.get_mut(index as usize) else {
             return;
         };
-        // The highest bit is for callers that are no connections.
-        slot.generation = (slot.generation + 1) & (u32::MAX >> 1);
+        // The two highest bits are for callers that are no connections: guests, and the broker itself (V9).
+        slot.generation = (slot.generation + 1) & (u32::MAX >> 2);
         let id = ConnectionId::new(u64::from(slot.generation) << 32 | u64::from(index));
         let context = ConnectionContext {
             connection: id,
@@ -158,6 +161,7 @@ impl Net {
             meters: Arc::clone(&self.config.meters.door),
             user: None,
             till: self.config.till.clone(),
+            authorizer: self.config.authorizer.clone(),
         };
         let session = (self.config.factory)(context, now);
         slot.connection = Some(Box::new(Connection::new(
@@ -396,6 +400,15 @@ impl Net {
             }
         }
         Ok(())
+    }
+
+    /// Ends a connection at once.
+    pub(crate) fn dismiss(&mut self, id: ConnectionId, reason: &str, now: Instant) {
+        self.close(
+            id,
+            &Ending::Session(SessionError::Closed(reason.to_owned())),
+            now,
+        );
     }
 
     fn close(&mut self, id: ConnectionId, ending: &Ending, now: Instant) {

@@ -12,9 +12,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::access::Principal;
 use api::quota::Till;
 use api::{Caller, Command, CommandSink, Origin, Reply};
-use broker::{ControlPort, CoreMessage, Input, Output, Proposal, Router};
+use broker::{ControlPort, CoreMessage, Guard, Input, Output, Proposal, Router};
 use crossbeam_channel::Sender;
 use model::fatal::Fatal;
 use model::ids::ConnectionId;
@@ -24,6 +25,7 @@ use model::meter::table::{CoreMeters, PumpMeters};
 use model::time::{Instant, Now};
 
 mod alarm;
+mod guard;
 mod park;
 #[cfg(test)]
 mod tests;
@@ -66,6 +68,21 @@ pub trait Machine {
     fn show_meters(&self, core: &mut CoreMeters) {
         let _ = core;
     }
+    /// The guard of its core; `None` if every command passes.
+    fn guard(&self) -> Option<Rc<Guard>> {
+        None
+    }
+    /// Judges a command that the guard does not clear at once, and returns what may go to the owner.
+    fn guard_command(
+        &mut self,
+        now: Now,
+        origin: Origin,
+        guest: Option<Arc<Principal>>,
+        command: Command,
+    ) -> Option<Command> {
+        let _ = (now, origin, guest);
+        Some(command)
+    }
     /// Where connections of its core are charged; `None` if nobody is.
     fn till(&self) -> Option<Rc<dyn Till>> {
         None
@@ -91,6 +108,20 @@ impl Machine for broker::Shard {
 
     fn show_meters(&self, core: &mut CoreMeters) {
         Self::show_meters(self, core);
+    }
+
+    fn guard(&self) -> Option<Rc<Guard>> {
+        Self::guard(self)
+    }
+
+    fn guard_command(
+        &mut self,
+        now: Now,
+        origin: Origin,
+        guest: Option<Arc<Principal>>,
+        command: Command,
+    ) -> Option<Command> {
+        Self::guard_command(self, now, origin, guest, command)
     }
 
     fn till(&self) -> Option<Rc<dyn Till>> {
@@ -135,6 +166,7 @@ enum Stop {
 
 /// The loop of one core.
 pub(crate) struct Pump<M> {
+    guard: Option<Rc<Guard>>,
     machine: M,
     ring: Ring,
     net: Net,
@@ -170,6 +202,7 @@ impl<M: Machine> Pump<M> {
     pub(crate) fn new(parts: Parts<M>) -> Self {
         let now = parts.clock.now();
         Self {
+            guard: parts.machine.guard(),
             machine: parts.machine,
             ring: parts.ring,
             net: parts.net,
@@ -229,6 +262,7 @@ impl<M: Machine> Pump<M> {
         self.machine.handle(self.now, Input::RoundEnd)?;
         self.carry_out()?;
         self.serve_listener()?;
+        self.close_dismissed();
         self.net.serve_touched(self.now.instant, &mut self.ring)?;
         self.tell_ended()?;
         self.push_mesh()?;
@@ -480,6 +514,9 @@ impl<M: Machine> Pump<M> {
                 return Ok(());
             };
             self.route(connection)?;
+            if let Some(guard) = &self.guard {
+                guard.leave(connection);
+            }
         }
     }
 
@@ -487,10 +524,10 @@ impl<M: Machine> Pump<M> {
     fn take_guest(&mut self) -> Result<(), Fatal> {
         let most = if self.has_more { 1 } else { COMMANDS_MAX };
         for _ in 0..most {
-            let Some((origin, command)) = self.seat.take() else {
+            let Some((origin, principal, command)) = self.seat.take() else {
                 return Ok(());
             };
-            self.send_to_owner(origin, command)?;
+            self.admit(origin, Some(principal), command)?;
         }
         self.has_more |= self.seat.has_commands();
         Ok(())
@@ -502,6 +539,9 @@ impl<M: Machine> Pump<M> {
 
     /// Sends the commands a connection just made to their owners.
     fn route(&mut self, connection: ConnectionId) -> Result<(), Fatal> {
+        if self.commands.has_news() {
+            self.take_news(connection);
+        }
         while !self.commands.is_empty() {
             self.machine.anticipate(self.commands.iter());
             for _ in 0..COMMANDS_AHEAD {
@@ -515,13 +555,12 @@ impl<M: Machine> Pump<M> {
                     },
                     ticket,
                 };
-                self.send_to_owner(origin, command)?;
+                self.admit(origin, None, command)?;
             }
         }
         Ok(())
     }
 
-    /// Every command of a connection passes here once, with its caller, before it leaves this core.
     fn send_to_owner(&mut self, origin: Origin, command: Command) -> Result<(), Fatal> {
         let owner = self.router.owner(&command);
         if owner == self.router.me() {
@@ -535,7 +574,10 @@ impl<M: Machine> Pump<M> {
         Ok(())
     }
 
-    fn reply_home(&mut self, origin: Origin, reply: Reply) -> Result<(), Fatal> {
+    fn reply_home(&mut self, origin: Origin, mut reply: Reply) -> Result<(), Fatal> {
+        if let Some(guard) = &self.guard {
+            guard.review(self.now, origin, &mut reply);
+        }
         if origin.caller.is_guest() {
             self.seat.reply(origin, reply);
             return Ok(());

@@ -467,6 +467,7 @@ fn give_birth<M: Machine>(
         jobs: shared.jobs.for_core(own.slot.clone()),
         meters: meters.clone(),
         till: machine.till(),
+        authorizer: machine.guard().map(|guard| guard as _),
     });
     let pump = Pump::new(Parts {
         machine,

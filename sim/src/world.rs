@@ -270,6 +270,7 @@ impl World {
             local,
             meters: Arc::default(),
             user: None,
+            authorizer: None,
             till: self.till_of(shard),
         };
         let session = (self.factory)(context, self.now());

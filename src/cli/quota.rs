@@ -68,7 +68,7 @@ pub(crate) struct List {
 #[derive(Debug, Args)]
 pub(crate) struct Set {
     /// Limits, for example producer_byte_rate=10MiB; also consumer_byte_rate, request_percentage, controller_mutation_rate, and
-    /// connection_creation_rate for addresses.
+    /// connection_creation_rate for addresses; max_connections, max_partitions and max_stored_bytes for users.
     #[arg(required = true, value_name = "QUOTA=LIMIT")]
     limits: Vec<String>,
     #[command(flatten)]

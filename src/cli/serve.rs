@@ -5,6 +5,7 @@
 //! Invariants: a flag is the strongest source of its key.
 //! Source: features.md 3.2, 3.3.
 
+mod access;
 mod encryption;
 mod http;
 
@@ -197,6 +198,7 @@ fn serve_config(settings: &Settings) -> Result<ServeConfig, Failure> {
         tls: encryption::config(settings)?,
         login: settings.is_on("login"),
         http: http::config(settings)?,
+        audit_key: settings.optional("audit.key").map(PathBuf::from),
         rack: settings.optional("rack").map(str::to_owned),
         cores: u16::try_from(settings.number("cores")).unwrap_or(u16::MAX),
         pin_cores: settings.is_on("pin-cores"),
@@ -217,6 +219,8 @@ fn serve_config(settings: &Settings) -> Result<ServeConfig, Failure> {
 fn broker_config(settings: &Settings) -> BrokerConfig {
     BrokerConfig {
         broker: BrokerId::new(settings.small("broker-id")),
+        access: access::policy(settings),
+        audit: access::audit(settings),
         partitions_default: settings.small("topic.num-partitions"),
         replication_factor_default: u16::try_from(settings.number("topic.replication-factor"))
             .unwrap_or(1),

@@ -12,6 +12,7 @@ use kafka_wire::create_topics_request::{
 };
 use kafka_wire::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use kafka_wire::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
+use kafka_wire::describe_configs_response::DescribeConfigsResourceResult;
 use kafka_wire::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
@@ -27,7 +28,7 @@ use super::output::{self, Format, Listing};
 use super::wire_error;
 
 /// Resource type of a topic in config requests.
-const TOPIC_RESOURCE: i8 = 2;
+pub(super) const TOPIC_RESOURCE: i8 = 2;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
@@ -286,30 +287,43 @@ fn partitions(
     })
 }
 
-fn configs(cluster: &mut Cluster, name: &str) -> Result<Listing, Failure> {
+/// All configs of a resource of this type.
+pub(super) fn described_configs(
+    cluster: &mut Cluster,
+    kind: i8,
+    name: &str,
+) -> Result<Vec<DescribeConfigsResourceResult>, Failure> {
     let mut resource = DescribeConfigsResource::default();
-    resource.resource_type = TOPIC_RESOURCE;
+    resource.resource_type = kind;
     resource.resource_name = StrBytes::from(name);
     resource.configuration_keys = None;
     let mut request = DescribeConfigsRequest::default();
     request.resources = vec![resource];
-    let response = cluster.any().call(&request)?;
-    let mut rows = Vec::new();
-    for result in &response.results {
-        let message = result.error_message.as_ref().map(StrBytes::as_str);
-        wire_error::check_with(result.error_code, message, "reading configs")?;
-        for config in &result.configs {
-            let value = config.value.as_ref().map(StrBytes::as_str);
-            rows.push(vec![
-                json!(config.name.as_str()),
-                json!(value),
-                json!(source(config.config_source)),
-            ]);
-        }
+    let mut configs = Vec::new();
+    for result in cluster.any().call(&request)?.results {
+        wire_error::check_with(
+            result.error_code,
+            result.error_message.as_deref(),
+            "reading configs",
+        )?;
+        configs.extend(result.configs);
     }
+    Ok(configs)
+}
+
+fn configs(cluster: &mut Cluster, name: &str) -> Result<Listing, Failure> {
+    let rows = described_configs(cluster, TOPIC_RESOURCE, name)?
+        .into_iter()
+        .map(|config| {
+            vec![
+                json!(config.name.as_str()),
+                json!(config.value.as_deref()),
+                json!(source(config.config_source)),
+            ]
+        });
     Ok(Listing {
         columns: &["config", "value", "source"],
-        rows,
+        rows: rows.collect(),
     })
 }
 

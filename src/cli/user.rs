@@ -34,7 +34,7 @@ pub(crate) enum Verb {
     Create(Create),
     /// List the users.
     List(List),
-    /// Delete a user. Connections that he has stay.
+    /// Delete a user. Its connections end; its roles and ACL entries stay.
     Delete(Delete),
 }
 

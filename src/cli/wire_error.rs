@@ -37,6 +37,8 @@ pub(crate) fn check_with(code: i16, message: Option<&str>, doing: &str) -> Resul
 /// Code, name, class, remedy (empty if there is none).
 type Row = (i16, &'static str, Kind, &'static str);
 
+const ASK_WHY: &str = "an admin sees the reason with `rapidmq audit query --result denied`, and gives rights with `rapidmq role grant`";
+
 const ROWS: &[Row] = &[
     (
         1,
@@ -100,7 +102,21 @@ const ROWS: &[Row] = &[
         "1 to 249 of a-z A-Z 0-9 . _ -",
     ),
     (25, "UNKNOWN_MEMBER_ID", Kind::Failed, ""),
-    (29, "TOPIC_AUTHORIZATION_FAILED", Kind::Denied, ""),
+    (29, "TOPIC_AUTHORIZATION_FAILED", Kind::Denied, ASK_WHY),
+    (30, "GROUP_AUTHORIZATION_FAILED", Kind::Denied, ASK_WHY),
+    (31, "CLUSTER_AUTHORIZATION_FAILED", Kind::Denied, ASK_WHY),
+    (
+        53,
+        "TRANSACTIONAL_ID_AUTHORIZATION_FAILED",
+        Kind::Denied,
+        ASK_WHY,
+    ),
+    (
+        54,
+        "SECURITY_DISABLED",
+        Kind::Failed,
+        "start the broker with --login",
+    ),
     (33, "UNSUPPORTED_SASL_MECHANISM", Kind::Denied, ""),
     (
         34,

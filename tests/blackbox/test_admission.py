@@ -116,6 +116,7 @@ def test_the_command_line_logs_in_and_keeps_users(certificates, guarded, tmp_pat
     secret = tmp_path / "bert"
     secret.write_text(made.stdout.splitlines()[1] + "\n")
     bert = [*authority, "--as", "bert", "--password-file", str(secret)]
+    assert guarded.cli("role", "grant", "admin", "--to", "bert", "--topics", "letters", *admin).returncode == 0
     assert guarded.cli("produce", "letters", "hello", *bert).returncode == 0
     assert re.search(r"bert +SCRAM-SHA-256 SCRAM-SHA-512", guarded.cli("user", "list", *admin).stdout)
     secret.write_text("another\n")

@@ -6,8 +6,11 @@
 //! Source: kafka.md 4.15; KIP-848, KIP-1082.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use model::ids::{Generation, PartitionId, TopicId, TopicPartition};
+
+use crate::access::Principal;
 
 /// ConsumerGroupHeartbeat. What is `None` has not changed since the last one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +39,8 @@ pub struct Beat {
     pub assignor: Option<String>,
     /// What the member reads now.
     pub owned: Option<BTreeSet<TopicPartition>>,
+    /// The guard fills this in: a regular expression matches only topics that this principal may describe.
+    pub principal: Option<Arc<Principal>>,
 }
 
 /// What a member wants.

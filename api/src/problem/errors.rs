@@ -6,11 +6,11 @@
 //! Source: gateway.md section 3.
 
 use super::{
-    BUSY, CONTRADICTION, DAMAGED, DELETION_DISABLED, DISK_FULL, GROUP_HAS_MEMBERS, GROUP_LOADING,
-    GROUP_REFUSED, INVALID_CONFIG, INVALID_PARTITIONS, INVALID_REPLICATION, INVALID_TOPIC,
-    KEEPS_RECORDS, Kind, LIMIT_REACHED, METADATA_TIMED_OUT, NO_ANSWER, NOT_LEADER, OUT_OF_RANGE,
-    OWN_TOPIC, Problem, REFUSED_RECORD, STORAGE, TOO_LARGE, TOPIC_EXISTS, UNKNOWN_GROUP,
-    UNKNOWN_PARTITION, UNKNOWN_TOPIC,
+    BUSY, CONTRADICTION, DAMAGED, DELETION_DISABLED, DENIED, DISK_FULL, GROUP_HAS_MEMBERS,
+    GROUP_LOADING, GROUP_REFUSED, INVALID_CONFIG, INVALID_PARTITIONS, INVALID_REPLICATION,
+    INVALID_TOPIC, KEEPS_RECORDS, Kind, LIMIT_REACHED, METADATA_TIMED_OUT, NO_ANSWER, NOT_LEADER,
+    OUT_OF_RANGE, OWN_TOPIC, Problem, REFUSED_RECORD, SECURITY_DISABLED, STORAGE, TOO_LARGE,
+    TOPIC_EXISTS, UNKNOWN_GROUP, UNKNOWN_PARTITION, UNKNOWN_TOPIC,
 };
 use crate::error::{
     AppendError, DeleteRecordsError, GroupError, MetadataError, PartitionError, ReadError,
@@ -37,6 +37,9 @@ impl From<&MetadataError> for &'static Kind {
             MetadataError::QuotaExceeded => BUSY,
             MetadataError::LimitReached(_) => LIMIT_REACHED,
             MetadataError::NoRoom => DISK_FULL,
+            MetadataError::Denied(_) => DENIED,
+            MetadataError::SecurityDisabled => SECURITY_DISABLED,
+            MetadataError::NotAudited(_) => BUSY,
         }
     }
 }
@@ -52,6 +55,7 @@ impl From<&PartitionError> for &'static Kind {
             | PartitionError::UnknownLeaderEpoch { .. } => NOT_LEADER,
             PartitionError::Storage(_) => STORAGE,
             PartitionError::Busy => BUSY,
+            PartitionError::Denied(_) => DENIED,
         }
     }
 }
@@ -71,6 +75,7 @@ impl From<&AppendError> for &'static Kind {
             AppendError::InternalTopic => OWN_TOPIC,
             AppendError::TimedOut => NO_ANSWER,
             AppendError::DiskFull => DISK_FULL,
+            AppendError::StoredBytes => LIMIT_REACHED,
         }
     }
 }
@@ -98,6 +103,7 @@ impl From<&GroupError> for &'static Kind {
     fn from(error: &GroupError) -> Self {
         match error {
             GroupError::Loading => GROUP_LOADING,
+            GroupError::Denied(_) => DENIED,
             GroupError::NotCoordinator | GroupError::NotAvailable => NOT_LEADER,
             GroupError::NotFound => UNKNOWN_GROUP,
             GroupError::NonEmpty

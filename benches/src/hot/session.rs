@@ -58,6 +58,7 @@ fn talk(frame: Bytes, reply: Box<dyn Fn() -> Reply>, answer_bytes_min: usize) ->
         local: address(9_092),
         meters: Arc::default(),
         user: None,
+        authorizer: None,
         till: Some(Rc::new(Ledger::new(
             ShardId::new(0),
             1,

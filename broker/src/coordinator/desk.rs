@@ -27,6 +27,12 @@ const LOADED_MAX: u64 = 1 << 48;
 const SERIES_SHIFT: u32 = 56;
 
 impl WriteId {
+    /// The write with this number in a series.
+    #[must_use]
+    pub const fn of(series: u64, number: u64) -> Self {
+        Self(series << SERIES_SHIFT | number)
+    }
+
     /// The series of the desk that it was left on.
     #[must_use]
     pub const fn series(self) -> u64 {

@@ -84,6 +84,19 @@ impl Step {
                 self.register(endpoint, *incarnation, CleanStop::from(*is_clean))
             }
             MetadataCommand::CreateTopics(specs) => self.each(specs, Self::create),
+            MetadataCommand::CreateOwnedTopics(owner, specs) => {
+                self.each(specs, |step, spec| step.create_for(owner, spec))
+            }
+            MetadataCommand::CreateAcls(acls) => {
+                self.changes.push(Change::AclsChanged);
+                self.each(acls, |step, acl| step.image.acls.insert(acl))
+            }
+            MetadataCommand::DeleteAcls(acls) => {
+                self.changes.push(Change::AclsChanged);
+                acls.iter().for_each(|acl| self.image.acls.remove(acl));
+                MetadataResult::Each(vec![Ok(())])
+            }
+            MetadataCommand::KeepAuditHead(broker, head) => self.keep_audit_head(*broker, head),
             MetadataCommand::DeleteTopics(ids) => self.each(ids, Self::delete),
             MetadataCommand::CreatePartitions(requests) => self
                 .each(requests, |step, (name, added, old)| {
@@ -191,6 +204,24 @@ impl Step {
         Ok(())
     }
 
+    fn create_for(&mut self, owner: &str, spec: &TopicSpec) -> Result<(), MetadataError> {
+        // A topic that exists is reported as such, also to a user at the limit.
+        self.check_new(spec)?;
+        self.image
+            .check_partitions_of(owner, spec.assignment.len())?;
+        self.create(spec)?;
+        self.image.owners.add(owner, spec.id, spec.assignment.len());
+        Ok(())
+    }
+
+    fn keep_audit_head(&mut self, broker: BrokerId, head: &str) -> MetadataResult {
+        if self.image.broker(broker).is_some() {
+            self.image.audit_heads.insert_mut(broker, head.to_owned());
+            self.changes.push(Change::AuditHeadChanged);
+        }
+        MetadataResult::Each(Vec::new())
+    }
+
     fn check_new(&self, spec: &TopicSpec) -> Result<(), MetadataError> {
         names::check(&spec.name)?;
         if self.image.topic_by_name(&spec.name).is_some() {
@@ -260,6 +291,10 @@ impl Step {
         self.check_room(0, added.len())?;
         check_assignment(added)?;
         check_partition_count(topic.partitions.len() + added.len())?;
+        if let Some(owner) = self.image.creator(topic.id).map(str::to_owned) {
+            self.image.check_partitions_of(&owner, added.len())?;
+            self.image.owners.add(&owner, topic.id, added.len());
+        }
         topic
             .partitions
             .extend(added.iter().map(|replicas| new_partition(replicas)));

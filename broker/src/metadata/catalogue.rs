@@ -8,6 +8,7 @@
 use std::ops::Bound;
 
 use api::Catalogue;
+use api::access::{Operation, Policy, Principal, Resource};
 use api::metadata::{BrokerEndpoint, TopicKey, TopicView};
 use model::ids::{PartitionId, ShardId};
 
@@ -43,5 +44,38 @@ impl Catalogue for Image {
 
     fn partition_count(&self) -> u64 {
         self.partition_count()
+    }
+
+    fn knows(&self, principal: &Principal) -> bool {
+        self.knows(principal)
+    }
+
+    fn permits(
+        &self,
+        policy: &Policy,
+        principal: &Principal,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool {
+        let subject = self.subject(policy, principal);
+        self.acls.decide(&subject, operation, resource).is_allowed()
+    }
+
+    fn why(
+        &self,
+        policy: &Policy,
+        principal: &Principal,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> String {
+        let subject = self.subject(policy, principal);
+        self.acls.decide(&subject, operation, resource).to_string()
+    }
+
+    fn roles(&self, policy: &Policy, principal: &Principal) -> Vec<String> {
+        self.subject(policy, principal)
+            .roles()
+            .map(str::to_owned)
+            .collect()
     }
 }

@@ -6,6 +6,7 @@
 //! and is not is an error, never skipped.
 //! Source: reliability.md 1.10, 1.11.
 
+mod access;
 pub mod command;
 mod quotas;
 pub mod snapshot;

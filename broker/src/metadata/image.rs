@@ -15,6 +15,8 @@ use api::metadata::{BrokerEndpoint, ConfigResource, TopicKey};
 use model::ids::{BrokerId, MetaIndex, TopicId};
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 
+use super::acls::AclTable;
+use super::owners::Owners;
 use super::{QuotaTable, TopicState, User, names};
 
 /// Ids of deleted topics that are remembered; the oldest is forgotten first. A forgotten id is "never
@@ -59,6 +61,9 @@ pub struct Image {
     pub(super) producer_id_next: u64,
     pub(super) quotas: QuotaTable,
     pub(super) partitions: u64,
+    pub(super) acls: AclTable,
+    pub(super) owners: Owners,
+    pub(super) audit_heads: RedBlackTreeMapSync<BrokerId, String>,
 }
 
 impl Image {
@@ -204,6 +209,18 @@ impl Image {
         groups.chain(subscriptions.map(ConfigResource::ClientMetrics))
     }
 
+    /// The ACL entries.
+    #[must_use]
+    pub fn acls(&self) -> &AclTable {
+        &self.acls
+    }
+
+    /// The newest signed head of a broker's audit log.
+    #[must_use]
+    pub fn audit_head(&self, broker: BrokerId) -> Option<&str> {
+        self.audit_heads.get(&broker).map(String::as_str)
+    }
+
     /// Quotas of clients.
     #[must_use]
     pub fn quotas(&self) -> &QuotaTable {
@@ -241,6 +258,7 @@ impl Image {
         );
         self.by_folded_name.remove_mut(&names::fold(&topic.name));
         self.partitions -= topic.partitions.len() as u64;
+        self.owners.remove(topic.id, topic.partitions.len());
         self.put_tombstone(topic.id, index);
     }
 

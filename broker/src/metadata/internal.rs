@@ -5,6 +5,7 @@
 //! Invariants: durability is named, so that a broker-wide default of memory does not reach what coordinators write.
 //! Source: kafka.md 3.8; architecture.md section 10.
 
+use api::audit::AUDIT_TOPIC;
 use api::metadata::NewTopic;
 
 use super::settings::broker_number;
@@ -32,6 +33,14 @@ pub fn transactions_topic(image: &Image, config: &BrokerConfig) -> NewTopic {
         TRANSACTIONS_TOPIC,
         u32::try_from(partitions).unwrap_or(u32::MAX),
     )
+}
+
+/// The audit log. The broker's own configuration decides its retention, so that no client can shorten it.
+#[must_use]
+pub fn audit_topic() -> NewTopic {
+    let mut topic = topic(AUDIT_TOPIC, 1);
+    topic.configs.retain(|(key, _)| key != "cleanup.policy");
+    topic
 }
 
 fn topic(name: &str, partitions: u32) -> NewTopic {

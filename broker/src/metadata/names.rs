@@ -5,6 +5,7 @@
 //! Invariants: a legal name is a legal directory and metric name.
 //! Source: kafka.md 4.6.
 
+use api::audit::AUDIT_TOPIC;
 use api::error::MetadataError;
 use model::limits;
 
@@ -19,7 +20,7 @@ pub const METADATA_TOPIC: &str = "__cluster_metadata";
 /// Whether a topic of this name is written by brokers only.
 #[must_use]
 pub fn is_internal(name: &str) -> bool {
-    name == OFFSETS_TOPIC || name == TRANSACTIONS_TOPIC
+    name == OFFSETS_TOPIC || name == TRANSACTIONS_TOPIC || name == AUDIT_TOPIC
 }
 
 /// The form in which names collide: metrics of many tools turn `.` into `_`.

@@ -36,6 +36,8 @@ pub struct QuotaTable {
     entities: RedBlackTreeMapSync<QuotaEntity, BTreeMap<Quota, Rate>>,
     // How many of them limit time.
     working: usize,
+    // How many of them limit stored bytes.
+    storing: usize,
 }
 
 impl QuotaTable {
@@ -49,6 +51,26 @@ impl QuotaTable {
     #[must_use]
     pub fn limits_work(&self) -> bool {
         self.working > 0
+    }
+
+    /// Whether the stored bytes of any user are limited.
+    #[must_use]
+    pub fn limits_stored_bytes(&self) -> bool {
+        self.storing > 0
+    }
+
+    /// The limit of a user on a total: the user's own, or else the default of all users.
+    #[must_use]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "totals are positive whole numbers"
+    )]
+    pub fn total_max(&self, user: &str, quota: Quota) -> Option<u64> {
+        assert!(quota.is_total(), "rates are charged to accounts");
+        let of = |whom| self.entities.get(&QuotaEntity::User(whom))?.get(&quota);
+        let limit = of(Whom::Named(user.to_owned())).or_else(|| of(Whom::Others))?;
+        Some(limit.get() as u64)
     }
 
     /// The quotas of exactly this entity.
@@ -106,6 +128,10 @@ impl QuotaTable {
         let limits_work = |values: &BTreeMap<Quota, Rate>| values.contains_key(&Quota::Work);
         self.working += usize::from(limits_work(&values));
         self.working -= usize::from(old.is_some_and(limits_work));
+        let limits_bytes =
+            |values: &BTreeMap<Quota, Rate>| values.contains_key(&Quota::StoredBytes);
+        self.storing += usize::from(limits_bytes(&values));
+        self.storing -= usize::from(old.is_some_and(limits_bytes));
         match values.is_empty() {
             true => _ = self.entities.remove_mut(&setting.entity),
             false => self.entities.insert_mut(setting.entity.clone(), values),
@@ -130,7 +156,10 @@ impl QuotaTable {
                     Quota::Consumed => &mut accounts.consumed,
                     Quota::Work => &mut accounts.work,
                     Quota::Mutations => &mut accounts.mutations,
-                    Quota::Connections => continue,
+                    Quota::Connections
+                    | Quota::OpenConnections
+                    | Quota::Partitions
+                    | Quota::StoredBytes => continue,
                 };
                 place.get_or_insert_with(|| Account {
                     quota: *quota,
@@ -248,6 +277,7 @@ fn checked_value(
 ) -> Result<Option<(Quota, Option<Rate>)>, MetadataError> {
     let is_address = matches!(entity, QuotaEntity::Address(_));
     let quota = Quota::parse(name).filter(|quota| (*quota == Quota::Connections) == is_address);
+    let quota = quota.filter(|quota| !quota.is_total() || matches!(entity, QuotaEntity::User(_)));
     let Some(value) = value else {
         return Ok(quota.map(|quota| (quota, None)));
     };
@@ -270,8 +300,8 @@ fn checked_value(
 /// The largest value of a quota that has no fractions: those of Kafka's `long` and `int`.
 const fn whole_number_max(quota: Quota) -> Option<f64> {
     match quota {
-        Quota::Produced | Quota::Consumed => Some(9_223_372_036_854_775_807.0),
-        Quota::Connections => Some(2_147_483_647.0),
+        Quota::Produced | Quota::Consumed | Quota::StoredBytes => Some(9_223_372_036_854_775_807.0),
+        Quota::Connections | Quota::OpenConnections | Quota::Partitions => Some(2_147_483_647.0),
         Quota::Work | Quota::Mutations => None,
     }
 }

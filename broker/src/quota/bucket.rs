@@ -95,6 +95,7 @@ impl Bucket {
         let most = match self.quota {
             Quota::Work | Quota::Connections => SHORT_WAIT_MAX,
             Quota::Produced | Quota::Consumed | Quota::Mutations => WAIT_MAX,
+            Quota::OpenConnections | Quota::Partitions | Quota::StoredBytes => Duration::ZERO,
         };
         let seconds = -self.left / self.unit_rate();
         Duration::try_from_secs_f64(seconds).map_or(most, |debt| debt.min(most))
@@ -109,7 +110,13 @@ impl Bucket {
 fn unit_rate(quota: Quota, rate: Rate) -> f64 {
     match quota {
         Quota::Work => rate.get() / 100.0,
-        Quota::Produced | Quota::Consumed | Quota::Mutations | Quota::Connections => rate.get(),
+        Quota::Produced
+        | Quota::Consumed
+        | Quota::Mutations
+        | Quota::Connections
+        | Quota::OpenConnections
+        | Quota::Partitions
+        | Quota::StoredBytes => rate.get(),
     }
 }
 

@@ -142,7 +142,7 @@ impl Shard {
         let partitions = specs.iter().map(|spec| spec.assignment.len()).sum();
         self.charge(now, bill, partitions);
         let pending = Pending::AutoCreate(origin, filter);
-        self.propose(now, MetadataCommand::CreateTopics(specs), pending);
+        self.propose(now, self.creation(origin, specs), pending);
     }
 
     /// Specs of the topics a metadata request names that do not exist and may be created.
@@ -192,7 +192,7 @@ impl Shard {
             Mode::Make if !specs.is_empty() => {
                 let topics = topics.into_iter().zip(planned).collect();
                 let pending = Pending::Create(origin, topics);
-                self.propose(now, MetadataCommand::CreateTopics(specs), pending);
+                self.propose(now, self.creation(origin, specs), pending);
             }
             Mode::Make | Mode::Check => {
                 let image = &self.image;

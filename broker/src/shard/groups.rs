@@ -5,14 +5,17 @@
 //! Invariants: every append that a host asks for is reported to it.
 //! Source: kafka.md 4.8; architecture.md decision 9.
 
+use api::access::{Operation, Principal, Resource};
+use api::audit::AuditError;
 use api::error::GroupError;
 use api::metadata::{BrokerEndpoint, TopicKey};
 use api::{CoordinatorCommand, CoordinatorReply, GroupCommand, Origin};
 use model::ids::{PartitionId, TopicId, TopicPartition};
 use model::time::Now;
 
-use super::Shard;
 use super::proposals::Pending;
+use super::{Shard, notary};
+use crate::config::BrokerConfig;
 use crate::coordinator::{Output, Place, Topics, TopicsVersion, WriteId, batch_of};
 use crate::metadata::{
     Image, MetadataCommand, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, group_partition, plan_create_all,
@@ -20,7 +23,7 @@ use crate::metadata::{
 };
 
 /// The image, as the coordinator looks topics up.
-pub(super) struct ImageTopics<'a>(pub(super) &'a Image);
+pub(super) struct ImageTopics<'a>(pub(super) &'a Image, pub(super) &'a BrokerConfig);
 
 impl Topics for ImageTopics<'_> {
     fn resolve(&self, key: &TopicKey) -> Option<(String, TopicId, u32)> {
@@ -44,7 +47,22 @@ impl Topics for ImageTopics<'_> {
             topics: self.0.topic_count(),
             partitions: self.0.partition_count(),
             deleted: self.0.last_deletion(),
+            acls: self.0.acls().edition(),
         }
+    }
+
+    fn is_guarded(&self) -> bool {
+        self.1.access.is_enforced
+    }
+
+    fn is_visible(&self, principal: &Principal, topic: &str) -> bool {
+        api::Catalogue::permits(
+            self.0,
+            &self.1.access,
+            principal,
+            Operation::Describe,
+            Resource::Topic(topic),
+        )
     }
 
     fn names_after(&self, name: &str, count: usize) -> Vec<String> {
@@ -55,7 +73,7 @@ impl Topics for ImageTopics<'_> {
 impl Shard {
     /// Replays a bounded part of what loads.
     pub(super) fn load_groups(&mut self, now: Now) {
-        let topics = ImageTopics(&self.image);
+        let topics = ImageTopics(&self.image, &self.config.broker);
         if self.groups.load(now, &mut self.store, &topics) {
             // Topics may have gone away while nobody listened. It looks at every group, so not once per partition.
             self.groups.guest_mut().retain_topics(&topics);
@@ -82,7 +100,7 @@ impl Shard {
                     origin,
                     partition,
                 };
-                let topics = ImageTopics(&self.image);
+                let topics = ImageTopics(&self.image, &self.config.broker);
                 self.groups.handle_command(place, command, &topics);
             }
             None => self.reply(origin, command.refused(GroupError::NotAvailable)),
@@ -194,6 +212,7 @@ impl Shard {
         let write = WriteId(serial);
         match write.series() {
             0 => self.groups.handle_written(now, write),
+            notary::SERIES => self.handle_notarised(now, write, Ok(())),
             _ => self.transactions.handle_written(now, write),
         }
     }
@@ -202,6 +221,7 @@ impl Shard {
         let write = WriteId(serial);
         match write.series() {
             0 => self.groups.handle_not_written(now, write),
+            notary::SERIES => self.handle_notarised(now, write, Err(AuditError::Unavailable)),
             _ => self.transactions.handle_not_written(now, write),
         }
     }

@@ -8,12 +8,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use api::acl::Acl;
 use api::cluster::QuorumView;
 use api::error::MetadataError;
 use api::metadata::{NewTopic, TopicFilter, TopicKey};
 use api::token::TokenReply;
 use api::topic::DeletedTopic;
-use api::{ClusterReply, ConfigReply, LoginReply, Origin, QuotaReply, TopicReply};
+use api::{AclReply, ClusterReply, ConfigReply, LoginReply, Origin, QuotaReply, TopicReply};
 use model::ids::TopicId;
 use model::time::Now;
 
@@ -43,6 +44,11 @@ pub(super) enum Pending {
     Delete(Origin, Vec<(TopicKey, Option<String>, Planned<TopicId>)>),
     Partitions(Origin, Vec<(String, Planned<()>)>),
     Configs(Origin, Vec<Planned<()>>),
+    AclsCreated(Origin, Vec<Planned<()>>),
+    /// The entries that each filter matched.
+    AclsDeleted(Origin, Vec<Vec<Acl>>),
+    /// Nobody waits: the next head replaces one that is lost.
+    AuditHead,
     Quotas(Origin, Vec<Planned<()>>),
     Users(Origin, Vec<Planned<()>>),
     /// Somebody looks for the coordinator of a transaction.
@@ -146,11 +152,15 @@ impl Shard {
     fn answer_failed(&mut self, pending: Pending, error: &MetadataError) {
         let count = match &pending {
             Pending::AutoCreate(..) | Pending::TransactionsTopic(_) | Pending::ProducerIds => 0,
-            Pending::Quorum(_) | Pending::Token(..) => 1,
+            Pending::Quorum(_)
+            | Pending::Token(..)
+            | Pending::AclsDeleted(..)
+            | Pending::AuditHead => 1,
             Pending::Create(_, topics) => topics.len(),
             Pending::Delete(_, topics) => topics.len(),
             Pending::Partitions(_, topics) => topics.len(),
             Pending::Configs(_, changes)
+            | Pending::AclsCreated(_, changes)
             | Pending::Quotas(_, changes)
             | Pending::Users(_, changes) => changes.len(),
         };
@@ -179,20 +189,10 @@ impl Shard {
                 self.reply(origin, TopicReply::Created(answer));
             }
             Pending::Delete(origin, topics) => {
-                let answer = topics.into_iter().map(|(key, name, planned)| {
-                    let id = planned.as_ref().ok().copied().or(match key {
-                        TopicKey::Id(id) => Some(id),
-                        TopicKey::Name(_) => None,
-                    });
-                    let result = planned.and_then(|_| outcome());
-                    DeletedTopic {
-                        key,
-                        name,
-                        id,
-                        result,
-                    }
-                });
-                let answer = answer.collect();
+                let answer = topics
+                    .into_iter()
+                    .map(|one| deleted(one, &mut outcome))
+                    .collect();
                 self.reply(origin, TopicReply::Deleted(answer));
             }
             Pending::Partitions(origin, topics) => {
@@ -201,31 +201,33 @@ impl Shard {
                 let answer = answer.collect();
                 self.reply(origin, TopicReply::PartitionsCreated(answer));
             }
-            Pending::Configs(origin, changes) => {
-                let answer = changes
-                    .into_iter()
-                    .map(|planned| planned.and_then(|()| outcome()));
-                let answer = answer.collect();
-                self.reply(origin, ConfigReply::Altered(answer));
+            Pending::Configs(origin, planned) => {
+                self.reply(origin, ConfigReply::Altered(results(planned, outcome)))
             }
             Pending::Token(origin, reply) => {
                 let answer = outcome().map(|()| reply).map_err(Into::into);
                 self.reply(origin, LoginReply::Tokens(answer));
             }
+            Pending::AclsCreated(origin, planned) => {
+                self.reply(origin, AclReply::Created(results(planned, outcome)))
+            }
+            Pending::AclsDeleted(origin, matched) => {
+                let result = outcome();
+                let each = matched
+                    .into_iter()
+                    .map(|acls| result.clone().map(|()| acls));
+                self.reply(origin, AclReply::Deleted(each.collect()));
+            }
+            Pending::AuditHead => {}
             Pending::Quorum(origin) => {
                 let error = outcome().err().unwrap_or(MetadataError::TimedOut);
                 self.reply(origin, ClusterReply::Quorum(Err(error)));
             }
-            Pending::Quotas(origin, changes) => {
-                let answer = changes
-                    .into_iter()
-                    .map(|planned| planned.and_then(|()| outcome()));
-                let answer = answer.collect();
-                self.reply(origin, QuotaReply::Altered(answer));
+            Pending::Quotas(origin, planned) => {
+                self.reply(origin, QuotaReply::Altered(results(planned, outcome)))
             }
-            Pending::Users(origin, changes) => {
-                let answer = changes.into_iter().map(|one| one.and_then(|()| outcome()));
-                self.reply(origin, LoginReply::Altered(answer.collect()));
+            Pending::Users(origin, planned) => {
+                self.reply(origin, LoginReply::Altered(results(planned, outcome)))
             }
             // Ids that are exhausted are refused as an element; whoever waits must learn of it.
             Pending::ProducerIds => {
@@ -238,5 +240,33 @@ impl Shard {
     pub(super) fn reply_metadata(&mut self, origin: Origin, filter: &TopicFilter) {
         let view = metadata_view(&self.image, &self.config.broker, filter);
         self.reply(origin, TopicReply::Described(view));
+    }
+}
+
+/// The result of each element: its refusal, or the outcome of its proposal.
+fn results(
+    planned: Vec<Planned<()>>,
+    mut outcome: impl FnMut() -> Planned<()>,
+) -> Vec<Planned<()>> {
+    planned
+        .into_iter()
+        .map(|planned| planned.and_then(|()| outcome()))
+        .collect()
+}
+
+fn deleted(
+    (key, name, planned): (TopicKey, Option<String>, Planned<TopicId>),
+    outcome: impl FnOnce() -> Planned<()>,
+) -> DeletedTopic {
+    let id = planned.as_ref().ok().copied().or(match key {
+        TopicKey::Id(id) => Some(id),
+        TopicKey::Name(_) => None,
+    });
+    let result = planned.and_then(|_| outcome());
+    DeletedTopic {
+        key,
+        name,
+        id,
+        result,
     }
 }

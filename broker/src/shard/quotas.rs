@@ -9,12 +9,12 @@ use std::rc::Rc;
 
 use api::error::MetadataError;
 use api::quota::{Account, Overdraft, QuotaChange, Till};
-use api::{Caller, Origin, QuotaCommand, QuotaReply, Ticket};
+use api::{Origin, QuotaCommand, QuotaReply};
 use model::time::Now;
 
+use super::Shard;
 use super::admin::Mode;
 use super::proposals::{Pending, Planned};
-use super::{Output, Shard};
 use crate::metadata::{MetadataCommand, plan_quotas};
 
 /// Whom the partitions of a request are charged to.
@@ -41,6 +41,16 @@ impl Shard {
                 changes,
                 validate_only,
             } => self.alter_quotas(now, origin, &changes, Mode::of(validate_only)),
+            QuotaCommand::Count { from, users, .. } => {
+                if let Some(guard) = &self.guard {
+                    guard.count(|census| {
+                        users
+                            .iter()
+                            .for_each(|(user, usage)| census.set(from, user, *usage))
+                    });
+                }
+                self.reply(origin, QuotaReply::Counted);
+            }
             QuotaCommand::Report { keeper, charges } => {
                 let left = self.quotas.keep(now.instant, &charges);
                 self.reply(origin, QuotaReply::Kept { keeper, left });
@@ -68,13 +78,7 @@ impl Shard {
     /// Tells other cores what was charged here to accounts that they keep.
     pub(super) fn report_charges(&mut self, now: Now) {
         while let Some(command) = self.quotas.poll_report(now.instant) {
-            let origin = Origin {
-                caller: Caller::broker(self.config.shard),
-                // The answer says itself what it is about.
-                ticket: Ticket(0),
-            };
-            let command = Box::new(command.into());
-            self.outputs.push_back(Output::Ask { origin, command });
+            self.tell(command.into());
         }
     }
 

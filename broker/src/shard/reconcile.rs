@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use api::audit::AUDIT_TOPIC;
 use api::error::{AppendError, DeleteRecordsError, PartitionError, ReadError};
 use api::metadata::TopicKey;
 use api::survey::Traffic;
@@ -22,7 +23,7 @@ use super::Shard;
 use crate::metadata::settings::compaction_rate;
 use crate::metadata::{
     Change, Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimestampType, TopicSettings, TopicState,
-    is_internal, shard_of,
+    shard_of,
 };
 use crate::partition::{AppendRules, AppendTarget, Depth, Partition, TimeRule, Waiters, Watermark};
 
@@ -70,7 +71,7 @@ impl Shard {
                     self.drop_topic(now, *id);
                     deleted.extend(old.topic(*id).map(|topic| topic.name.clone()));
                 }
-                Change::NamedConfigChanged => {}
+                Change::NamedConfigChanged | Change::AclsChanged | Change::AuditHeadChanged => {}
                 Change::QuotasChanged => self.quotas.replace(image.quotas().clone()),
                 // Whoever logs in asks the image.
                 Change::UsersChanged => {}
@@ -83,6 +84,10 @@ impl Shard {
             }
         }
         self.groups.guest_mut().topics_deleted(&deleted);
+        if let Some(guard) = &self.guard {
+            guard.replace_image(image, changes);
+            self.begin_weighing(now);
+        }
     }
 
     fn limit_compaction(&mut self) {
@@ -199,7 +204,7 @@ impl Shard {
         };
         let mut log = settings.log;
         let mut is_delete_policy = settings.is_deleting;
-        if is_internal(&topic.name) {
+        if topic.is_internal {
             // Coordinators forget by tombstones, never by age, and answer when what they write is on the device,
             // whatever the topic's configs or the defaults of all topics say.
             is_delete_policy = false;
@@ -207,6 +212,12 @@ impl Shard {
             log.is_delete_policy = false;
             log.retention_ms = None;
             log.retention_bytes = None;
+        }
+        if topic.is_internal && topic.name == AUDIT_TOPIC {
+            // Only the broker's own configuration shortens the audit log.
+            log.is_delete_policy = true;
+            log.retention_ms = broker.audit.retention_ms;
+            log.compaction = None;
         }
         Policies {
             rules,

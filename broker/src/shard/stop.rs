@@ -5,6 +5,8 @@
 //! Invariants: every command got its answer before `Stopped`.
 //! Source: reliability.md 2.4 (clean marker).
 
+use std::time::Duration;
+
 use api::error::{
     AppendError, DeleteRecordsError, GroupError, MetadataError, PartitionError, ReadError,
     TransactionError,
@@ -13,9 +15,12 @@ use api::{Command, Origin, PartitionReply, Reply, TopicCommand};
 use model::time::Now;
 use storage::LogId;
 
-use super::{Output, Shard};
+use super::{Due, Output, Shard};
 use crate::partition::AppendTarget;
 use crate::partition::fetch::empty;
+
+/// How long a core with a guard goes on after it was told to stop, so that the events of all cores reach the audit log.
+const AUDIT_GRACE: Duration = Duration::from_millis(200);
 
 model::transitions! {
     /// How far the stop is.
@@ -30,11 +35,21 @@ model::transitions! {
 }
 
 impl Shard {
+    pub(super) fn handle_shutdown(&mut self, now: Now) {
+        let Some(guard) = &self.guard else {
+            return self.begin_stop(now);
+        };
+        guard.flush();
+        self.deadlines
+            .insert(now.instant.after(AUDIT_GRACE), Due::Stop);
+    }
+
     /// Appends that are in the log may still become durable; everything else is answered now.
     pub(super) fn begin_stop(&mut self, now: Now) {
         if self.phase != Phase::Running {
             return;
         }
+        self.sign_chain(now);
         self.phase.become_next(Phase::Stopping);
         for log in self.directory.logs() {
             self.finish_readers(log);
@@ -69,18 +84,12 @@ impl Shard {
                 }
                 command => command.refused(&late).map(Into::into),
             },
-            Command::Partition(command) => command.refused(gone).map(Into::into),
-            Command::Cluster(command) => Some(command.refused(late).into()),
-            Command::Config(command) => Some(command.refused(&late).into()),
-            Command::Group(command) => Some(command.refused(GroupError::NotAvailable).into()),
-            Command::Transaction(command) => {
-                Some(command.refused(TransactionError::NotAvailable).into())
-            }
-            Command::Coordinator(command) => Some(command.refused(GroupError::NotAvailable).into()),
-            Command::Survey(command) => Some(command.refused(GroupError::NotAvailable).into()),
-            Command::Quota(command) => Some(command.refused(&late).into()),
-            Command::Producer(command) => Some(command.refused(late).into()),
-            Command::Login(command) => Some(command.refused(&late).into()),
+            command => command.refused(
+                gone,
+                late,
+                GroupError::NotAvailable,
+                TransactionError::NotAvailable,
+            ),
         };
         if let Some(reply) = reply {
             self.reply(origin, reply);

@@ -13,8 +13,8 @@ use api::metadata::TopicKey;
 use api::partition::EndTransaction;
 use api::transaction::{Identity, Join, Membership, NamedPartition, TransactionCommand};
 use api::{
-    Caller, Command, GroupCommand, Origin, PartitionCommand, PartitionReply, QuotaReply, Reply,
-    Ticket, TransactionReply,
+    AuditReply, Caller, Command, GroupCommand, Origin, PartitionCommand, PartitionReply,
+    QuotaReply, Reply, Ticket, TransactionReply,
 };
 use model::batch::{BatchInfo, Marker, Outcome};
 use model::ids::{ProducerId, TopicPartition};
@@ -167,6 +167,9 @@ impl Shard {
     pub(super) fn handle_answered(&mut self, now: Now, ticket: Ticket, reply: Reply) {
         if let Reply::Quota(QuotaReply::Kept { keeper, left }) = reply {
             return self.quotas.learn(now.instant, keeper, &left);
+        }
+        if let Reply::Audit(AuditReply::Appended(result)) = reply {
+            return self.handle_audited(now, result);
         }
         match (self.errands.waiting.remove(&ticket), reply) {
             (
@@ -359,7 +362,7 @@ impl Shard {
             origin,
             partition,
         };
-        let topics = ImageTopics(&self.image);
+        let topics = ImageTopics(&self.image, &self.config.broker);
         self.transactions.handle_command(place, asked, &topics);
     }
 

@@ -429,6 +429,7 @@ fn members_come_as_often_as_it_is_set_for_their_group() {
     let mut rig = rig();
     let beat = || {
         Command::Group(GroupCommand::Beat(Box::new(Beat {
+            principal: None,
             group: "g".to_owned(),
             member: "m".to_owned(),
             wish: Wish::Join,

@@ -25,6 +25,8 @@ mod fetch;
 #[cfg(test)]
 mod groups;
 #[cfg(test)]
+mod guard;
+#[cfg(test)]
 mod limits;
 #[cfg(test)]
 mod liveness;

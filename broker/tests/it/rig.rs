@@ -148,7 +148,14 @@ impl Rig {
     }
 
     pub(crate) fn send_as(&mut self, origin: Origin, command: Command) {
-        self.feed(Input::Command { origin, command });
+        let guard = self.shard.guard().filter(|_| !origin.caller.is_broker());
+        let admitted = match guard.is_none_or(|guard| guard.clears(origin, &command)) {
+            true => Some(command),
+            false => self.shard.guard_command(self.now, origin, None, command),
+        };
+        if let Some(command) = admitted {
+            self.feed(Input::Command { origin, command });
+        }
         self.run();
     }
 
@@ -322,7 +329,12 @@ impl Rig {
                     let command = *command;
                     self.feed(Input::Command { origin, command });
                 }
-                Output::Reply { origin, reply } => self.replies.push((origin, reply)),
+                Output::Reply { origin, mut reply } => {
+                    self.shard
+                        .guard()
+                        .inspect(|guard| guard.review(self.now, origin, &mut reply));
+                    self.replies.push((origin, reply));
+                }
                 Output::Io(io) => {
                     if let Some((id, outcome)) = self.disk.submit(io) {
                         self.feed(Input::Io { id, outcome });

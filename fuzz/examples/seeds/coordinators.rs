@@ -96,6 +96,7 @@ pub(crate) fn logs() -> Vec<Seed> {
         transaction: None,
     });
     let joins = GroupCommand::Beat(Box::new(Beat {
+        principal: None,
         group: "group".to_owned(),
         member: "member".to_owned(),
         wish: Wish::Join,

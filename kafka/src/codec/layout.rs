@@ -82,6 +82,8 @@ pub(super) const fn of(key: ApiKey) -> &'static [Field] {
         ApiKey::DeleteRecords => DELETE_RECORDS,
         ApiKey::InitProducerId => INIT_PRODUCER_ID,
         ApiKey::OffsetForLeaderEpoch => OFFSET_FOR_LEADER_EPOCH,
+        ApiKey::DescribeAcls => ACL,
+        ApiKey::CreateAcls | ApiKey::DeleteAcls => ACLS,
         ApiKey::DescribeConfigs => DESCRIBE_CONFIGS,
         ApiKey::AlterConfigs => ALTER_CONFIGS,
         ApiKey::CreatePartitions => CREATE_PARTITIONS,
@@ -121,6 +123,18 @@ pub(super) const fn of(key: ApiKey) -> &'static [Field] {
         ApiKey::AlterUserScramCredentials => ALTER_USER_SCRAM_CREDENTIALS,
     }
 }
+
+const ACL: &[Field] = &[
+    always(INT8), // resource_type
+    always(Text), // resource_name
+    always(INT8), // pattern_type
+    always(Text), // principal
+    always(Text), // host
+    always(INT8), // operation
+    always(INT8), // permission_type
+];
+
+const ACLS: &[Field] = &[always(Structs(ACL))];
 
 const DESCRIBE_CLIENT_QUOTAS: &[Field] = &[
     always(Structs(&[

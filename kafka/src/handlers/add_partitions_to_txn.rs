@@ -55,6 +55,12 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
                     }
                 })
             }
+            Reply::Transaction(TransactionReply::Forbidden(forbidden)) => {
+                respond(call, topics, |(topic, _)| match forbidden.contains(topic) {
+                    true => Code::TopicAuthorizationFailed,
+                    false => Code::OperationNotAttempted,
+                })
+            }
             _ => Err(call.unexpected()),
         }
     }))

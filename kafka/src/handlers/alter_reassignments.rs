@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 
 use api::SessionError;
+use api::access::Operation;
 use api::metadata::{MetadataView, TopicFilter};
 
 use super::{described, values};
@@ -26,6 +27,13 @@ use crate::frame::Request;
 use crate::gather::{Call, Refusal, Step};
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
+    if let Some(denial) = call.denial(Operation::Alter) {
+        let response = build!(AlterPartitionReassignmentsResponse {
+            error_code: denial.code.to_wire(),
+            error_message: Some(denial.message.into()),
+        });
+        return call.respond(&response).map(Step::Done);
+    }
     let body: AlterPartitionReassignmentsRequest = call.decode(request)?;
     let names = body.topics.iter().map(|topic| values::by_name(&topic.name));
     let topics = TopicFilter::These(names.collect());

@@ -6,6 +6,7 @@
 //! Source: kafka.md 1.4; KIP-113.
 
 use api::SessionError;
+use api::access::Operation;
 use api::metadata::{MetadataView, TopicFilter};
 
 use super::{described, values};
@@ -21,6 +22,7 @@ use crate::gather::{Call, Step};
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
     let body: AlterReplicaLogDirsRequest = call.decode(request)?;
+    let denial = call.denial(Operation::Alter).map(|denial| denial.code);
     let topics = body.dirs.iter().flat_map(|dir| &dir.topics);
     let names = topics.map(|topic| values::by_name(&topic.name)).collect();
     Ok(described::ask(
@@ -32,7 +34,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
                 let refusal = (dir.path.as_str() != own).then_some(Code::LogDirNotFound);
                 let topics = dir.topics.iter();
                 topics
-                    .map(|topic| result(&view, topic, refusal))
+                    .map(|topic| result(&view, topic, denial.or(refusal)))
                     .collect::<Vec<_>>()
             });
             let results = results.collect();

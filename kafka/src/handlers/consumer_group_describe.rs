@@ -5,6 +5,7 @@
 //! Invariants: one result per distinct group, in the order of their first mention.
 //! Source: KIP-848 (0), KIP-1099 (1).
 
+use api::access::Resource;
 use api::error::GroupError;
 use api::group::GroupView;
 use api::group::consumer::{AssignedTopic, Dialect, ReaderView};
@@ -16,7 +17,7 @@ use crate::codec::message::consumer_group_describe_response::{
 };
 use crate::codec::message::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
 use crate::codec::{StrBytes, build};
-use crate::error_map;
+use crate::error_map::{self, Code};
 use crate::frame::Request;
 use crate::gather::{Call, FanOut, Step};
 
@@ -29,11 +30,7 @@ pub(super) type Outcome = Result<GroupView, GroupError>;
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
     let body: ConsumerGroupDescribeRequest = call.decode(request)?;
-    let operations = if body.include_authorized_operations {
-        values::OPERATIONS_GROUP
-    } else {
-        values::OPERATIONS_NOT_ASKED
-    };
+    let has_operations = body.include_authorized_operations;
     let groups = values::distinct(body.group_ids);
     let mut fan = FanOut::new();
     for group in &groups {
@@ -43,7 +40,10 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     fan.finish(call, take, move |call, outcomes| {
         let version = call.version();
         let entries = groups.into_iter().zip(outcomes).map(|(group, outcome)| {
-            let mut entry = entry(outcome, version, operations);
+            let mut entry = entry(outcome, version);
+            if has_operations && entry.error_code == Code::None.to_wire() {
+                entry.authorized_operations = call.operations(Resource::Group(&group));
+            }
             entry.group_id = group;
             entry
         });
@@ -59,7 +59,7 @@ pub(super) fn take(reply: Reply) -> Option<Outcome> {
     Some(result)
 }
 
-fn entry(outcome: Outcome, version: i16, operations: i32) -> DescribedGroup {
+fn entry(outcome: Outcome, version: i16) -> DescribedGroup {
     let view = outcome.and_then(|view| {
         let readers = view.readers.ok_or(GroupError::NotFound)?;
         Ok((view.state, *readers))
@@ -75,7 +75,6 @@ fn entry(outcome: Outcome, version: i16, operations: i32) -> DescribedGroup {
                 .into_iter()
                 .map(|one| member(one, version))
                 .collect(),
-            authorized_operations: operations,
         }),
         Err(error) => build!(DescribedGroup {
             error_code: error_map::group(error).to_wire(),

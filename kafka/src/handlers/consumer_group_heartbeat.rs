@@ -110,6 +110,7 @@ fn beat(call: &Call<'_>, body: ConsumerGroupHeartbeatRequest, client_id: String)
     let topics = body.subscribed_topic_names.as_ref();
     Beat {
         wish: wish(body.member_epoch),
+        principal: None,
         group: values::text(&body.group_id),
         member: values::text(&body.member_id),
         instance: values::optional_text(body.instance_id.as_ref()),

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use api::access::{Operation, Resource};
 use api::error::MetadataError;
 use api::metadata::{CreatedTopic, NewTopic};
 use api::{Reply, SessionError, TopicCommand, TopicReply};
@@ -65,7 +66,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         charge.settle(call, errors.filter_map(|(_, made)| made.as_ref().err()));
         let entries = names.into_iter().zip(outcomes);
         let topics = entries
-            .map(|(name, outcome)| result(name, outcome))
+            .map(|(name, outcome)| result(call, name, outcome))
             .collect();
         call.respond(&build!(CreateTopicsResponse { topics }))
     })
@@ -150,8 +151,22 @@ fn assignment(topic: &CreatableTopic) -> Result<Vec<(PartitionId, Vec<BrokerId>)
         .collect()
 }
 
-fn result(name: StrBytes, outcome: Result<Created, Refusal>) -> CreatableTopicResult {
+fn result(
+    call: &Call<'_>,
+    name: StrBytes,
+    outcome: Result<Created, Refusal>,
+) -> CreatableTopicResult {
     match outcome {
+        Ok((_, Ok(created)))
+            if !call.permits(Operation::DescribeConfigs, Resource::Topic(&name)) =>
+        {
+            build!(CreatableTopicResult {
+                name,
+                topic_id: values::wire_id(created.id),
+                error_message: None,
+                topic_config_error_code: Code::TopicAuthorizationFailed.to_wire(),
+            })
+        }
         Ok((_, Ok(created))) => created_result(name, created),
         Ok((_, Err(error))) => error_result(name, error_map::metadata(&error), error.to_string()),
         Err(refusal) => error_result(name, refusal.code, refusal.message),

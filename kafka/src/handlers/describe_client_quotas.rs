@@ -5,6 +5,7 @@
 //! Invariants: a filter that makes no sense is refused as a whole.
 //! Source: kafka.md 4.14; KIP-546, KIP-612.
 
+use api::access::Operation;
 use api::quota::{EntityType, PartFilter, QuotaEntry, QuotaFilter, Whom};
 use api::{QuotaCommand, QuotaReply, Reply, SessionError};
 
@@ -23,6 +24,14 @@ const DEFAULT: i8 = 1;
 const ANY: i8 = 2;
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
+    if let Some(denial) = call.denial(Operation::DescribeConfigs) {
+        let response = build!(DescribeClientQuotasResponse {
+            error_code: denial.code.to_wire(),
+            error_message: Some(denial.message.into()),
+            entries: None,
+        });
+        return call.respond(&response).map(Step::Done);
+    }
     let body: DescribeClientQuotasRequest = call.decode(request)?;
     let filter = match filter(&body) {
         Ok(filter) => filter,

@@ -6,9 +6,10 @@
 //! Source: kafka.md 4.6; KIP-700, KIP-919 (1), KIP-1073 (2).
 
 use api::SessionError;
+use api::access::Resource;
 use api::metadata::{MetadataView, TopicFilter};
 
-use super::{described, values};
+use super::{described, rights, values};
 use crate::codec::message::describe_cluster_response::DescribeClusterBroker;
 use crate::codec::message::{DescribeClusterRequest, DescribeClusterResponse};
 use crate::codec::{StrBytes, build};
@@ -22,9 +23,9 @@ const CONTROLLERS: i8 = 2;
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
     let body: DescribeClusterRequest = call.decode(request)?;
     let operations = if body.include_cluster_authorized_operations {
-        values::OPERATIONS_CLUSTER
+        call.operations(Resource::Cluster)
     } else {
-        values::OPERATIONS_NOT_ASKED
+        rights::NOT_ASKED
     };
     if body.endpoint_type != BROKERS {
         return refuse(call, body.endpoint_type).map(Step::Done);

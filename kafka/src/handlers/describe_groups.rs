@@ -5,6 +5,7 @@
 //! Invariants: one result per distinct group, in the order of their first mention.
 //! Source: kafka.md 4.8; KIP-430 (3), KIP-345 (4), KIP-1043 (6).
 
+use api::access::Resource;
 use api::error::GroupError;
 use api::group::{GroupState, GroupView, MemberView};
 use api::{GroupCommand, GroupReply, Reply, SessionError};
@@ -24,11 +25,7 @@ type Outcome = Result<GroupView, GroupError>;
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
     let body: DescribeGroupsRequest = call.decode(request)?;
-    let operations = if body.include_authorized_operations {
-        values::OPERATIONS_GROUP
-    } else {
-        values::OPERATIONS_NOT_ASKED
-    };
+    let has_operations = body.include_authorized_operations;
     let groups = values::distinct(body.groups);
     let mut fan = FanOut::new();
     for group in &groups {
@@ -40,8 +37,8 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         let entries = groups.into_iter().zip(outcomes).map(|(group, outcome)| {
             let mut entry = entry(outcome, version);
             entry.group_id = group;
-            if entry.error_code == Code::None.to_wire() {
-                entry.authorized_operations = operations;
+            if has_operations && entry.error_code == Code::None.to_wire() {
+                entry.authorized_operations = call.operations(Resource::Group(&entry.group_id));
             }
             entry
         });

@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::access::Operation;
 use api::metadata::{MetadataView, TopicFilter};
 use api::survey::PartitionRow;
 use api::{Reply, SessionError, SurveyCommand, SurveyReply, TopicReply};
@@ -38,6 +39,12 @@ struct Walk {
 }
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
+    if let Some(denial) = call.denial(Operation::Describe) {
+        let response = build!(DescribeLogDirsResponse {
+            error_code: denial.code.to_wire(),
+        });
+        return call.respond(&response).map(Step::Done);
+    }
     let body: DescribeLogDirsRequest = call.decode(request)?;
     let wanted = body.topics.map(|topics| {
         let mut wanted = Wanted::new();

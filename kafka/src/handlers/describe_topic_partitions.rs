@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 
 use api::SessionError;
+use api::access::Resource;
 use api::error::MetadataError;
 use api::metadata::{MetadataView, PartitionView, TopicFilter, TopicKey, TopicView};
 
@@ -104,6 +105,7 @@ fn respond(call: &mut Call<'_>, page: &Page, view: MetadataView) -> Result<Respo
             next_cursor = Some(cursor(&name, 0));
             break;
         }
+        let topic_authorized_operations = call.operations(Resource::Topic(&name));
         let topic = match found {
             Ok(topic) => topic,
             Err(_) if page.is_all => continue,
@@ -111,7 +113,7 @@ fn respond(call: &mut Call<'_>, page: &Page, view: MetadataView) -> Result<Respo
                 topics.push(build!(DescribeTopicPartitionsResponseTopic {
                     error_code: error_map::metadata(&error).to_wire(),
                     name: Some(StrBytes::from(name)),
-                    topic_authorized_operations: values::OPERATIONS_TOPIC,
+                    topic_authorized_operations,
                 }));
                 continue;
             }
@@ -125,7 +127,7 @@ fn respond(call: &mut Call<'_>, page: &Page, view: MetadataView) -> Result<Respo
             topic_id: values::wire_id(topic.id),
             is_internal: topic.is_internal,
             partitions,
-            topic_authorized_operations: values::OPERATIONS_TOPIC,
+            topic_authorized_operations,
         }));
         if end < topic.partitions.len() {
             next_cursor = Some(cursor(&name, end));

@@ -6,6 +6,7 @@
 //! Source: kafka.md 1.4; KIP-183, KIP-460.
 
 use api::SessionError;
+use api::access::Operation;
 use api::metadata::{MetadataView, PartitionView, TopicFilter, TopicKey};
 
 use super::{described, values};
@@ -15,7 +16,7 @@ use crate::codec::message::{ElectLeadersRequest, ElectLeadersResponse};
 use crate::codec::{StrBytes, build};
 use crate::error_map::Code;
 use crate::frame::Request;
-use crate::gather::{Call, Step};
+use crate::gather::{Call, Refusal, Step};
 
 /// The first of the replicas; the other kind takes any.
 const PREFERRED: i8 = 0;
@@ -23,6 +24,11 @@ const UNCLEAN: i8 = 1;
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
     let body: ElectLeadersRequest = call.decode(request)?;
+    if let Some(denial) = call.denial(Operation::Alter) {
+        return call
+            .respond(&denied(body, &denial, call.version()))
+            .map(Step::Done);
+    }
     let none = match body.election_type {
         PREFERRED => Code::PreferredLeaderNotAvailable,
         UNCLEAN => Code::EligibleLeadersNotAvailable,
@@ -51,6 +57,25 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
             }))
         },
     ))
+}
+
+fn denied(body: ElectLeadersRequest, denial: &Refusal, version: i16) -> ElectLeadersResponse {
+    let results = body.topic_partitions.into_iter().flatten().map(|wanted| {
+        let results = wanted
+            .partitions
+            .iter()
+            .map(|index| result(*index, denial.code));
+        build!(ReplicaElectionResult {
+            partition_result: results.collect(),
+            topic: wanted.topic
+        })
+    });
+    // Version 0 has no error of the whole request.
+    let code = if version > 0 { denial.code } else { Code::None };
+    build!(ElectLeadersResponse {
+        error_code: code.to_wire(),
+        replica_election_results: results.collect()
+    })
 }
 
 fn named(view: &MetadataView, wanted: &TopicPartitions, none: Code) -> ReplicaElectionResult {
@@ -99,6 +124,9 @@ fn result(partition_id: i32, code: Code) -> PartitionResult {
     let message = match code {
         Code::ElectionNotNeeded => "the partition has the leader that it should have",
         Code::UnknownTopicOrPartition => "there is no such partition",
+        Code::ClusterAuthorizationFailed => {
+            "not authorized: this needs the right ALTER on the cluster"
+        }
         _ => "no replica can lead the partition",
     };
     build!(PartitionResult {

@@ -6,6 +6,7 @@
 //! is listed.
 //! Source: kafka.md 1.4; KIP-1000, KIP-1142 (1); answers of Apache Kafka 4.4.
 
+use api::access::Operation;
 use api::error::MetadataError;
 use api::metadata::{ConfigResource as Named, MetadataView, TopicFilter};
 use api::{ConfigCommand, ConfigReply, Reply, SessionError, TopicReply};
@@ -28,6 +29,12 @@ enum Answer {
 }
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
+    if let Some(denial) = call.denial(Operation::DescribeConfigs) {
+        let response = build!(ListConfigResourcesResponse {
+            error_code: denial.code.to_wire(),
+        });
+        return call.respond(&response).map(Step::Done);
+    }
     let body: ListConfigResourcesRequest = call.decode(request)?;
     let kinds = match (call.version(), body.resource_types.as_slice()) {
         (0, _) => vec![CLIENT_METRICS],

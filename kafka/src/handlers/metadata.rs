@@ -7,12 +7,13 @@
 
 use std::collections::BTreeSet;
 
+use api::access::Resource;
 use api::error::MetadataError;
 use api::metadata::{MetadataView, PartitionView, TopicFilter, TopicKey, TopicView};
 use api::{Reply, SessionError, TopicCommand, TopicReply};
 
 use super::mutations::Charge;
-use super::values;
+use super::{rights, values};
 use crate::codec::message::metadata_request::MetadataRequestTopic;
 use crate::codec::message::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -30,7 +31,7 @@ struct Wanted {
     version: i16,
     // One per element: the name of an element that is refused.
     refused: Vec<Option<StrBytes>>,
-    topic_operations: i32,
+    has_topic_operations: bool,
     cluster_operations: i32,
 }
 
@@ -40,15 +41,11 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     let mut wanted = Wanted {
         version,
         refused: Vec::new(),
-        topic_operations: if body.include_topic_authorized_operations {
-            values::OPERATIONS_TOPIC
-        } else {
-            values::OPERATIONS_NOT_ASKED
-        },
+        has_topic_operations: body.include_topic_authorized_operations,
         cluster_operations: if body.include_cluster_authorized_operations {
-            values::OPERATIONS_CLUSTER
+            call.operations(Resource::Cluster)
         } else {
-            values::OPERATIONS_NOT_ASKED
+            rights::NOT_ASKED
         },
     };
     let topics = match body.topics {
@@ -123,11 +120,22 @@ fn respond(
     let mut topics = Vec::new();
     for refused in &wanted.refused {
         match refused {
-            Some(name) => topics.push(invalid_entry(name, wanted)),
-            None => topics.extend(found.next().map(|(key, result)| entry(wanted, key, result))),
+            Some(name) => topics.push(invalid_entry(name)),
+            None => topics.extend(found.next().map(|(key, result)| entry(key, result))),
         }
     }
-    topics.extend(found.map(|(key, result)| entry(wanted, key, result)));
+    topics.extend(found.map(|(key, result)| entry(key, result)));
+    let is_permitted = |topic: &&mut MetadataResponseTopic| {
+        topic.error_code != Code::TopicAuthorizationFailed.to_wire()
+    };
+    for topic in topics
+        .iter_mut()
+        .filter(|_| wanted.has_topic_operations)
+        .filter(is_permitted)
+    {
+        let name = topic.name.as_deref().unwrap_or_default();
+        topic.topic_authorized_operations = call.operations(Resource::Topic(name));
+    }
     let response = build!(MetadataResponse {
         brokers: brokers.collect(),
         cluster_id: Some(StrBytes::from(view.cluster_id)),
@@ -138,36 +146,29 @@ fn respond(
     call.respond(&response)
 }
 
-fn invalid_entry(name: &StrBytes, wanted: &Wanted) -> MetadataResponseTopic {
+fn invalid_entry(name: &StrBytes) -> MetadataResponseTopic {
     build!(MetadataResponseTopic {
         error_code: Code::InvalidRequest.to_wire(),
         name: Some(name.clone()),
-        topic_authorized_operations: wanted.topic_operations,
     })
 }
 
-fn entry(
-    wanted: &Wanted,
-    key: TopicKey,
-    result: Result<TopicView, MetadataError>,
-) -> MetadataResponseTopic {
+fn entry(key: TopicKey, result: Result<TopicView, MetadataError>) -> MetadataResponseTopic {
     let topic = match result {
         Ok(topic) => topic,
-        Err(error) => return error_entry(wanted, key, &error),
+        Err(error) => return error_entry(key, &error),
     };
     build!(MetadataResponseTopic {
         name: Some(StrBytes::from(topic.name)),
         topic_id: values::wire_id(topic.id),
         is_internal: topic.is_internal,
         partitions: topic.partitions.iter().map(partition_entry).collect(),
-        topic_authorized_operations: wanted.topic_operations,
     })
 }
 
-fn error_entry(wanted: &Wanted, key: TopicKey, error: &MetadataError) -> MetadataResponseTopic {
+fn error_entry(key: TopicKey, error: &MetadataError) -> MetadataResponseTopic {
     let mut entry = build!(MetadataResponseTopic {
         error_code: error_map::metadata(error).to_wire(),
-        topic_authorized_operations: wanted.topic_operations,
     });
     match key {
         TopicKey::Name(name) => entry.name = Some(StrBytes::from(name)),

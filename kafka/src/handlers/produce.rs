@@ -333,6 +333,7 @@ fn rejected(error: AppendError) -> Box<Rejected> {
         | AppendError::Transaction(_)
         | AppendError::InternalTopic
         | AppendError::TimedOut
+        | AppendError::StoredBytes
         | AppendError::DiskFull => Vec::new(),
     };
     Box::new(Rejected { refusal, records })

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use api::access::Operation;
 use api::error::MetadataError;
 use api::login::{Credential, CredentialChange, Mechanism, UserView};
 use api::{LoginCommand, LoginReply, Reply, SessionError};
@@ -40,6 +41,13 @@ fn mechanism(number: i8) -> Option<Mechanism> {
 }
 
 pub(super) fn describe(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
+    if let Some(denial) = call.denial(Operation::Describe) {
+        let response = build!(DescribeUserScramCredentialsResponse {
+            error_code: denial.code.to_wire(),
+            error_message: Some(denial.message.into()),
+        });
+        return call.respond(&response).map(Step::Done);
+    }
     let body: DescribeUserScramCredentialsRequest = call.decode(request)?;
     let asked = body.users.filter(|users| !users.is_empty());
     let mut times = BTreeMap::<String, usize>::new();

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use api::access::Resource;
 use api::error::GroupError;
 use api::group::streams::{
     InternalTopic, Role, TaskOffsets, Tasks, ThreadView, Topology, by_subtopology,
@@ -14,6 +15,7 @@ use api::group::streams::{
 use api::{GroupCommand, SessionError};
 
 use super::consumer_group_describe::{AWAY, Outcome, take};
+use super::rights::NOT_ASKED;
 use super::values;
 use crate::codec::message::streams_group_describe_response as wire;
 use crate::codec::message::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
@@ -24,10 +26,7 @@ use crate::gather::{Call, FanOut, Step};
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
     let body: StreamsGroupDescribeRequest = call.decode(request)?;
-    let operations = match body.include_authorized_operations {
-        true => values::OPERATIONS_GROUP,
-        false => values::OPERATIONS_NOT_ASKED,
-    };
+    let has_operations = body.include_authorized_operations;
     let groups = values::distinct(body.group_ids);
     let mut fan = FanOut::new();
     for group in groups.iter().map(values::text) {
@@ -35,7 +34,10 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     }
     fan.finish(call, take, move |call, outcomes| {
         let entries = groups.into_iter().zip(outcomes);
-        let entries = entries.map(|(group, outcome)| entry(group, outcome, operations));
+        let entries = entries.map(|(group, outcome)| {
+            let operations = has_operations.then(|| call.operations(Resource::Group(&group)));
+            entry(group, outcome, operations.unwrap_or(NOT_ASKED))
+        });
         let groups = entries.collect();
         call.respond(&build!(StreamsGroupDescribeResponse { groups }))
     })

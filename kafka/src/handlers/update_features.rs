@@ -6,6 +6,7 @@
 //! Source: kafka.md 1.4; KIP-584, KIP-778 (1), KIP-1022 (2).
 
 use api::SessionError;
+use api::access::Operation;
 
 use crate::codec::message::update_features_request::FeatureUpdateKey;
 use crate::codec::message::update_features_response::UpdatableFeatureResult;
@@ -22,6 +23,13 @@ const UPGRADE_TYPES: std::ops::RangeInclusive<i8> = 1..=3;
 const FIRST_WITHOUT_RESULTS: i16 = 2;
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
+    if let Some(denial) = call.denial(Operation::Alter) {
+        let response = build!(UpdateFeaturesResponse {
+            error_code: denial.code.to_wire(),
+            error_message: Some(denial.message.into()),
+        });
+        return call.respond(&response).map(Step::Done);
+    }
     let body: UpdateFeaturesRequest = call.decode(request)?;
     let refusal = body.feature_updates.iter().find_map(|update| {
         let reason = refused(update)?;

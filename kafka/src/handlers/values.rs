@@ -15,15 +15,6 @@ use model::offset::{LeaderEpoch, Offset};
 use crate::codec::{StrBytes, Uuid};
 use crate::error_map::Code;
 
-/// Bit field of authorised operations when it was not asked for.  spec: KIP-430
-pub(super) const OPERATIONS_NOT_ASKED: i32 = i32::MIN;
-/// Read, write, create, delete, alter, describe, describe and alter configs: everything, as without an authoriser.
-pub(super) const OPERATIONS_TOPIC: i32 = 0b1101_1111_1000;
-/// Create, alter, describe, cluster action, describe and alter configs, idempotent write.
-pub(super) const OPERATIONS_CLUSTER: i32 = 0b1_1111_1010_0000;
-/// Read, delete, describe, describe and alter configs.
-pub(super) const OPERATIONS_GROUP: i32 = 0b1101_0100_1000;
-
 /// A partition index; `None` if negative.
 pub(super) fn partition(index: i32) -> Option<PartitionId> {
     u32::try_from(index).ok().map(PartitionId::new)

@@ -111,6 +111,12 @@ crate::meters! {
     pub struct ShardMeters on Overview {
         /// Partitions that the core owns.
         partitions: Gauge = "rapidmq_partitions" Count ["core"],
+        /// Operations that were refused for want of a right.
+        denied: Counter = "rapidmq_denied_total" Count ["core"],
+        /// Audit events that are not durable yet. The number grows while the audit log cannot be written.
+        audit_waiting: Gauge = "rapidmq_audit_waiting_events" Count ["core"],
+        /// Audit events that were dropped because too many waited.
+        audit_lost: Counter = "rapidmq_audit_lost_events_total" Count ["core"],
         /// Records that clients appended.
         appended_records: Counter = "rapidmq_appended_records_total" Count ["core"],
         /// Bytes of records that clients appended, as they came: compressed or not.

@@ -144,6 +144,7 @@ impl Greeted {
             factory: Arc::new(factory),
             memory_bytes: 1 << 20,
             descriptors_max,
+            authorizer: None,
             till: None,
             jobs: crate::jobs::JobSlot::nobody(),
             meters: model::meter::table::CoreMeters::default(),

@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::os::fd::AsFd;
 
+use api::access::{Principal, Proof};
 use api::{
     Caller, Command, CoordinatorCommand, CoordinatorReply, GroupCommand, Reply, Submit, Ticket,
 };
@@ -30,6 +31,16 @@ fn who(shard: u16) -> Command {
 fn parked() -> Command {
     let group = String::new();
     Command::Group(GroupCommand::Delete { group })
+}
+
+fn submit(
+    guest: &mut Guest,
+    caller: Caller,
+    ticket: Ticket,
+    command: Command,
+) -> Result<(), Box<Command>> {
+    let principal = Principal::new("anna", [127, 0, 0, 1].into(), Proof::Password);
+    guest.submit(api::Origin { caller, ticket }, principal.into(), command)
 }
 
 /// Waits as a thread does that has nothing else to do.
@@ -61,7 +72,7 @@ fn every_core_answers_a_guest_through_its_home_core() {
         for (home, owner) in [(0, 0), (0, 1), (1, 0), (1, 1)] {
             let caller = Caller::guest(ShardId::new(home), 1);
             let ticket = Ticket(round * 4 + u64::from(home * 2 + owner));
-            while guest.submit(caller, ticket, who(owner)).is_err() {
+            while submit(&mut guest, caller, ticket, who(owner)).is_err() {
                 let (caller, ticket, reply) = next_reply(&mut guest);
                 assert!(waiting.remove(&(caller, ticket, owner_in(&reply))));
             }
@@ -89,12 +100,12 @@ fn a_core_takes_no_more_than_it_can_answer_and_clients_notice_nothing() {
     let mut taken = 0;
     // What waits to be taken has a bound of its own, which a core that turns makes room in.
     while taken < UNANSWERED_MAX {
-        match guest.submit(HOME, Ticket(taken as u64), parked()) {
+        match submit(&mut guest, HOME, Ticket(taken as u64), parked()) {
             Ok(()) => taken += 1,
             Err(_) => std::thread::yield_now(),
         }
     }
-    let refused = guest.submit(HOME, Ticket(0), who(0)).unwrap_err();
+    let refused = submit(&mut guest, HOME, Ticket(0), who(0)).unwrap_err();
     assert!(matches!(*refused, Command::Coordinator(_)), "it comes back");
     let mut client = rig.connect();
     client.send(0, crate::echo::SERVE, b"still here");
@@ -110,6 +121,6 @@ fn a_core_that_does_not_exist_takes_nothing() {
     let mut rig = Rig::start(1);
     let mut guest = rig.running.take_guest().unwrap();
     let nowhere = Caller::guest(ShardId::new(9), 1);
-    assert!(guest.submit(nowhere, Ticket(0), who(0)).is_err());
+    assert!(submit(&mut guest, nowhere, Ticket(0), who(0)).is_err());
     rig.stop();
 }

@@ -175,6 +175,7 @@ fn context() -> ConnectionContext {
         local: address,
         meters: Arc::default(),
         user: None,
+        authorizer: None,
         till: None,
     }
 }

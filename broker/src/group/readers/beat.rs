@@ -132,6 +132,9 @@ impl Group {
             && beat.owned.is_some();
         let owned = beat.owned.take();
         let wish = beat.wish;
+        if let Some(principal) = beat.principal.take() {
+            self.readers.subscriptions.patterns.principal = Some(principal);
+        }
         self.readers.pace = topics.pace_of(&self.name);
         let id = self.enrol(effects, found, &mut beat);
         self.readers.update(&id, beat, classic);

@@ -254,6 +254,7 @@ fn as_beat(join: Join, topics: &dyn Topics) -> Option<(Beat, ClassicReader)> {
     let (_, metadata) = join.protocols.first()?;
     let subscription = Subscription::read(metadata)?;
     let beat = Beat {
+        principal: None,
         owned: Some(places(subscription.owned, topics).collect()),
         topics: Some(subscription.topics),
         pattern: Some(String::new()),

@@ -9,8 +9,10 @@
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
+use api::access::Principal;
 use api::error::GroupError;
 use model::limits::TOPIC_NAME_BYTES_MAX;
 use model::time::Instant;
@@ -31,6 +33,8 @@ const PROGRAMS: usize = 16;
 const WORK_PER_PIECE: usize = 2_600_000;
 /// What it takes to compile a byte of a program, in the same unit.
 const COMPILE_WORK: usize = 48;
+/// What it takes to judge the right to a name, in the same unit.
+const JUDGE_WORK: usize = 4_000;
 /// Names that are fetched together.
 const NAMES_AT_ONCE: usize = 64;
 /// Bytes of a text in a set, besides its own.
@@ -83,6 +87,8 @@ pub(super) struct Patterns {
     last: Option<(TopicsVersion, Instant)>,
     /// Expressions that match something else than before.
     news: BTreeSet<String>,
+    /// The sender of the last heartbeat. As in Kafka, expressions match only the topics that it may describe.
+    pub principal: Option<Arc<Principal>>,
     /// When the next piece is due.
     pub next: Deadline,
     /// Bytes of the expressions and of what they match.
@@ -176,8 +182,12 @@ impl Patterns {
         } else if self.scan.is_none() && self.due.is_empty() {
             return Look::Complete;
         }
+        // After a start it takes a heartbeat to learn whose rights count.
+        if topics.is_guarded() && self.principal.is_none() && !self.due.is_empty() {
+            return Look::Under;
+        }
         while let Some(mut scan) = self.scan.take().or_else(|| self.begin(work)) {
-            if scan.compare(topics, work) == Look::Under {
+            if scan.compare(topics, self.principal.as_deref(), work) == Look::Under {
                 self.scan = Some(scan);
                 return Look::Under;
             }
@@ -272,7 +282,12 @@ struct Scan {
 }
 
 impl Scan {
-    fn compare(&mut self, topics: &dyn Topics, work: &mut Work) -> Look {
+    fn compare(
+        &mut self,
+        topics: &dyn Topics,
+        principal: Option<&Principal>,
+        work: &mut Work,
+    ) -> Look {
         while let Some(program) = self.programs.front() {
             let names = topics.names_after(&self.after, NAMES_AT_ONCE);
             let mut is_last = names.len() < NAMES_AT_ONCE;
@@ -285,7 +300,11 @@ impl Scan {
                     return Look::Under;
                 }
                 self.after.clone_from(&name);
-                if program.regex.is_match(&name) {
+                let is_visible = |principal| {
+                    work.spent += JUDGE_WORK;
+                    topics.is_visible(principal, &name)
+                };
+                if program.regex.is_match(&name) && principal.is_none_or(is_visible) {
                     self.topics.insert(name);
                 }
             }

@@ -11,6 +11,7 @@ pub(super) const ORDERS: TopicId = TopicId::from_bytes([1; 16]);
 /// A member that joins; `orders` has four partitions.
 pub(super) fn joins(member: &str) -> Beat {
     Beat {
+        principal: None,
         group: GROUP.into(),
         member: member.into(),
         wish: Wish::Join,

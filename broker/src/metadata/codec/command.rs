@@ -12,6 +12,7 @@ use model::wire::{DecodeError, Reader, RecordKind, Writer};
 
 use super::super::configs::check::VALUE_BYTES_MAX;
 use super::super::{MetadataCommand, TopicSpec};
+use super::access::{put_acl, take_acl, take_head, take_owner};
 use super::users::{put_token, put_user_change, take_name, take_token, take_user_change};
 use super::{
     COMMAND_BYTES_MAX, NAME_BYTES_MAX, put_brokers, put_configs, put_list, put_topic_id, quotas,
@@ -24,6 +25,22 @@ const REGISTER_BROKER: RecordKind = RecordKind {
 };
 const CREATE_TOPICS: RecordKind = RecordKind {
     kind: 2,
+    version: 1,
+};
+const CREATE_ACLS: RecordKind = RecordKind {
+    kind: 18,
+    version: 1,
+};
+const DELETE_ACLS: RecordKind = RecordKind {
+    kind: 19,
+    version: 1,
+};
+const CREATE_OWNED_TOPICS: RecordKind = RecordKind {
+    kind: 20,
+    version: 1,
+};
+const KEEP_AUDIT_HEAD: RecordKind = RecordKind {
+    kind: 21,
     version: 1,
 };
 const DELETE_TOPICS: RecordKind = RecordKind {
@@ -98,6 +115,14 @@ pub fn decode_command(bytes: &[u8]) -> Result<Option<MetadataCommand>, DecodeErr
     let command = match record.kind {
         REGISTER_BROKER => take_register(body)?,
         CREATE_TOPICS => MetadataCommand::CreateTopics(take_list(body, 30, take_spec)?),
+        CREATE_OWNED_TOPICS => {
+            MetadataCommand::CreateOwnedTopics(take_owner(body)?, take_list(body, 30, take_spec)?)
+        }
+        CREATE_ACLS => MetadataCommand::CreateAcls(take_list(body, 16, take_acl)?),
+        DELETE_ACLS => MetadataCommand::DeleteAcls(take_list(body, 16, take_acl)?),
+        KEEP_AUDIT_HEAD => {
+            MetadataCommand::KeepAuditHead(BrokerId::new(body.u32()?), take_head(body)?)
+        }
         DELETE_TOPICS => MetadataCommand::DeleteTopics(take_list(body, 16, take_topic_id)?),
         CREATE_PARTITIONS => MetadataCommand::CreatePartitions(take_list(body, 12, take_added)?),
         ALTER_CONFIGS => MetadataCommand::AlterConfigs(take_list(body, 6, take_change)?),
@@ -132,6 +157,20 @@ fn put_command(out: &mut Writer, command: &MetadataCommand) {
         MetadataCommand::CreateTopics(specs) => {
             out.record(CREATE_TOPICS, |out| put_list(out, specs, put_spec));
         }
+        MetadataCommand::CreateOwnedTopics(owner, specs) => {
+            out.record(CREATE_OWNED_TOPICS, |out| {
+                put_list(out.text(owner), specs, put_spec)
+            });
+        }
+        MetadataCommand::CreateAcls(acls) => {
+            out.record(CREATE_ACLS, |out| put_list(out, acls, put_acl));
+        }
+        MetadataCommand::DeleteAcls(acls) => {
+            out.record(DELETE_ACLS, |out| put_list(out, acls, put_acl));
+        }
+        MetadataCommand::KeepAuditHead(broker, head) => out.record(KEEP_AUDIT_HEAD, |out| {
+            out.u32(broker.get()).text(head);
+        }),
         MetadataCommand::DeleteTopics(ids) => {
             out.record(DELETE_TOPICS, |out| put_list(out, ids, put_topic_id));
         }

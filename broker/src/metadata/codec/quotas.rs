@@ -86,6 +86,9 @@ const fn number(quota: Quota) -> u8 {
         Quota::Work => 2,
         Quota::Mutations => 3,
         Quota::Connections => 4,
+        Quota::OpenConnections => 5,
+        Quota::Partitions => 6,
+        Quota::StoredBytes => 7,
     }
 }
 

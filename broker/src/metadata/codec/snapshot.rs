@@ -21,7 +21,7 @@ use super::super::image::{BrokerState, TOMBSTONES_MAX};
 use super::super::{Image, PartitionState, TopicState, names};
 use super::users::{put_token, put_user, take_token, take_user};
 use super::{
-    NAME_BYTES_MAX, put_brokers, put_configs, put_list, put_topic_id, quotas, take_brokers,
+    NAME_BYTES_MAX, access, put_brokers, put_configs, put_list, put_topic_id, quotas, take_brokers,
     take_configs, take_list, take_topic_id,
 };
 
@@ -116,6 +116,7 @@ pub fn encode_image(image: &Image) -> Bytes {
         out.record(TOMBSTONES, |out| put_list(out, chunk, put_tombstone));
         records += 1;
     }
+    records += access::put_records(&mut out, image);
     for setting in image.quotas.settings() {
         out.record(QUOTAS, |out| quotas::put(out, &setting));
         records += 1;
@@ -177,6 +178,9 @@ pub fn decode_image(bytes: &[u8]) -> Result<Image, DecodeError> {
             BROKER_CONFIG => take_broker_config(&mut record.body, &mut image)?,
             NAMED_CONFIG => take_named_config(&mut record.body, &mut image)?,
             TOPIC => take_topic(&mut record.body, &mut image)?,
+            access::ACL => access::take_acl_record(&mut record.body, &mut image)?,
+            access::OWNER => access::take_owner_record(&mut record.body, &mut image)?,
+            access::AUDIT_HEAD => access::take_head_record(&mut record.body, &mut image)?,
             TOMBSTONES => take_tombstones(&mut record.body, &mut image)?,
             QUOTAS => take_quotas(&mut record.body, &mut image)?,
             DECOY_SECRET => image.decoys.secret = Some(record.body.array()?),
@@ -371,6 +375,6 @@ fn take_quotas(from: &mut Reader<'_>, image: &mut Image) -> Result<(), DecodeErr
     Err(illegal("quota", setting.values.len() as u64))
 }
 
-fn illegal(what: &'static str, value: u64) -> DecodeError {
+pub(super) fn illegal(what: &'static str, value: u64) -> DecodeError {
     DecodeError::Illegal { what, value }
 }

@@ -14,6 +14,7 @@ use crate::config::BrokerConfig;
 /// The table, in name order.
 pub const KEYS: &[KeyDef] = &[
     KeyDef::broker("advertised.listeners", List, None, "Addresses that clients are told to connect to."),
+    KeyDef::broker("allow.everyone.if.no.acl.found", Boolean, Some("false"), "Whether every user may use a resource that no ACL names."),
     KeyDef::broker("auto.create.topics.enable", Boolean, Some("true"), "Whether a metadata request for an unknown topic may create it."),
     KeyDef::broker("auto.leader.rebalance.enable", Boolean, Some("true"), "Whether leadership returns to preferred replicas. Without effect on one broker.").stored(),
     KeyDef::broker("background.threads", Int, Some("10"), "Threads for Kafka's background work. Without effect: there are none to size.").checked(Check::int_from(1)).stored().dynamic(),
@@ -74,6 +75,7 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::broker("replica.alter.log.dirs.io.max.bytes.per.second", Long, Some("9223372036854775807"), "Bytes per second at which replicas move between directories. Without effect: there is one directory.").checked(Check::long_from(0)).stored().dynamic(),
     KeyDef::broker("socket.request.max.bytes", Int, Some("104857600"), "Largest request, bytes.").checked(Check::int_from(1)),
     KeyDef::broker("telemetry.max.bytes", Int, Some("1048576"), "Largest push of a client's metrics, bytes; fixed.").checked(Check::Range(1_048_576, 1_048_576)),
+    KeyDef::broker("super.users", String, Some(""), "Users who may do everything, separated by semicolons."),
     KeyDef::broker("transaction.max.timeout.ms", Int, Some("900000"), "Longest transaction timeout a producer may ask for, milliseconds.").checked(Check::int_from(1)).stored(),
     KeyDef::broker("transaction.partition.verification.enable", Boolean, Some("true"), "Whether a partition must be part of its transaction. Without effect: it always must.").stored().dynamic(),
     KeyDef::broker("transaction.state.log.min.isr", Int, Some("1"), "min.insync.replicas of the transaction topic.").checked(Check::int_from(1)).stored(),
@@ -86,6 +88,14 @@ pub const KEYS: &[KeyDef] = &[
 #[must_use]
 pub fn field(config: &BrokerConfig, name: &str) -> Option<std::string::String> {
     Some(match name {
+        "allow.everyone.if.no.acl.found" => config.access.allows_if_none.to_string(),
+        "super.users" => {
+            let users = config.access.super_users.iter();
+            users
+                .map(|user| format!("User:{user}"))
+                .collect::<Vec<_>>()
+                .join(";")
+        }
         "auto.create.topics.enable" => config.auto_create_topics.to_string(),
         "broker.id" | "node.id" => config.broker.to_string(),
         "default.replication.factor" => config.replication_factor_default.to_string(),

@@ -5,8 +5,9 @@
 //! Invariants: all keys of the resource unless keys were named, each with its source and synonyms.
 //! Source: kafka.md 4.12.
 
+use api::audit::{AUDIT_TOPIC, HEAD_CONFIG};
 use api::error::MetadataError;
-use api::metadata::{ConfigEntry, ConfigResource, ConfigSource, TopicKey};
+use api::metadata::{ConfigEntry, ConfigResource, ConfigSource, ConfigType, TopicKey};
 use model::ids::BrokerId;
 
 use super::super::image::{ConfigMap, NOTHING};
@@ -36,7 +37,11 @@ pub fn describe_configs(
             let topic = image
                 .topic_by_name(name)
                 .ok_or_else(|| view::missing(&key()))?;
-            Ok(topic_entries(lookup, &topic.configs, is_wanted))
+            let mut entries = topic_entries(lookup, &topic.configs, is_wanted);
+            if name == AUDIT_TOPIC && is_wanted(HEAD_CONFIG) {
+                entries.extend(image.audit_head(config.broker).map(audit_head));
+            }
+            Ok(entries)
         }
         ConfigResource::Group(name) => {
             named(name)?;
@@ -165,4 +170,16 @@ pub(in super::super) fn check_own(
     Err(MetadataError::InvalidRequest(format!(
         "unexpected broker id {broker}: this is broker {own}"
     )))
+}
+
+fn audit_head(head: &str) -> ConfigEntry {
+    ConfigEntry {
+        name: HEAD_CONFIG.to_owned(),
+        value: Some(head.to_owned()),
+        source: ConfigSource::Default,
+        kind: ConfigType::String,
+        documentation: "The newest signed head of the audit log, as the metadata hold it.",
+        is_read_only: true,
+        synonyms: Vec::new(),
+    }
 }

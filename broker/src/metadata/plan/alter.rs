@@ -5,6 +5,7 @@
 //! Invariants: what passes leaves only legal values behind.
 //! Source: kafka.md 4.12, KIP-339.
 
+use api::audit::AUDIT_TOPIC;
 use api::error::MetadataError;
 use api::metadata::{ConfigChange, ConfigOp, ConfigResource, ConfigType, TopicKey};
 use model::ids::BrokerId;
@@ -63,6 +64,10 @@ fn check_keys_differ(change: &ConfigChange) -> Result<(), MetadataError> {
 
 fn plan_one(lookup: Lookup<'_>, wanted: &ConfigChange) -> Result<ConfigChange, MetadataError> {
     match &wanted.resource {
+        ConfigResource::Topic(name) if name == AUDIT_TOPIC && lookup.config.access.is_enforced => {
+            let what = "no client changes the audit log; the broker's key audit.retention says how long it is kept";
+            Err(MetadataError::Policy(what.to_owned()))
+        }
         ConfigResource::Topic(name) => plan_topic(lookup, name, wanted),
         ConfigResource::Group(name) => {
             let present = lookup.image.group_configs(name);

@@ -25,7 +25,6 @@ use model::offset::LeaderEpoch;
 use crate::KafkaConfig;
 use crate::codec::build;
 use crate::conversation::{Conversation, text};
-use crate::handlers::values;
 use crate::versions::TABLE;
 
 const ID: [u8; 16] = [5; 16];
@@ -335,13 +334,10 @@ fn authorised_operations_are_shown_when_asked_for() {
     });
     let answer = |_| view(vec![(TopicKey::Name("a".into()), Ok(topic("a")))]);
     let response = Conversation::new().round(&request, 8, answer);
-    assert_eq!(
-        response.cluster_authorized_operations,
-        values::OPERATIONS_CLUSTER
-    );
+    assert_eq!(response.cluster_authorized_operations, 0b1_1111_1010_0000);
     assert_eq!(
         response.topics[0].topic_authorized_operations,
-        values::OPERATIONS_TOPIC
+        0b1101_1111_1000
     );
 }
 
@@ -357,10 +353,7 @@ fn describe_cluster_shows_brokers_at_every_version() {
         });
         assert_eq!((response.error_code, response.controller_id), (0, 1));
         assert_eq!(response.brokers[0].rack.as_deref(), Some("r1"));
-        assert_eq!(
-            response.cluster_authorized_operations,
-            values::OPERATIONS_CLUSTER
-        );
+        assert_eq!(response.cluster_authorized_operations, 0b1_1111_1010_0000);
     }
 }
 

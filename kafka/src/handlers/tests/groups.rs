@@ -22,7 +22,6 @@ use model::ids::Generation;
 
 use crate::codec::build;
 use crate::conversation::{Conversation, text};
-use crate::handlers::values;
 
 fn join(version: i16) -> JoinGroupRequest {
     let protocol = build!(JoinGroupRequestProtocol {
@@ -359,7 +358,7 @@ fn groups_are_described_at_every_version() {
         assert_eq!(shown, expected);
         assert_eq!(response.groups[0].members[0].member_assignment, "a");
         let operations = if version >= 3 {
-            values::OPERATIONS_GROUP
+            0b1101_0100_1000
         } else {
             i32::MIN
         };

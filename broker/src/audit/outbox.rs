@@ -1,0 +1,224 @@
+//! The audit events of one core that are not durable yet.
+//!
+//! Owns: the merging of equal events, the queue and its bounds, the pace of attempts.
+//! Never: drops an event without counting it; lets a flood of denials push a change out.
+//! Invariants: one append is on its way at a time; an entry leaves the queue when it is durable.
+//! Source: ADR-0023.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::audit::{AuditEntry, AuditError, AuditEvent, AuditResult};
+use model::meter::table::ShardMeters;
+use model::time::{Instant, Now, Timestamp};
+
+/// Equal events within this time become one record.
+const MERGE: Duration = Duration::from_secs(1);
+/// The pause after the audit log refused an append.
+const RETRY: Duration = Duration::from_secs(1);
+/// The pause while the end of the chain is read from the device.
+const RETRY_LOADING: Duration = Duration::from_millis(10);
+/// Entries of one append: the core that writes the chain works a few microseconds for each.
+const APPEND_ENTRIES_MAX: usize = 64;
+/// Different denials of one address that are told apart within a second. The rest becomes one count.
+const DENIALS_PER_ADDRESS_MAX: usize = 100;
+/// Waiting entries from which denials are dropped. Other events have twice the room and changes three times.
+const WAITING_MAX: usize = 10_000;
+/// Bytes of each text of an entry.
+const TEXT_BYTES_MAX: usize = 1_024;
+
+/// A place in the sequence of all entries of a core.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position(u64);
+
+/// The events that wait.
+#[derive(Debug)]
+pub struct Outbox {
+    /// The events of this second, each with its order of arrival, first time and count.
+    merging: BTreeMap<AuditEvent, (usize, Timestamp, u64)>,
+    merging_until: Option<Instant>,
+    denials: BTreeMap<IpAddr, usize>,
+    queue: VecDeque<AuditEntry>,
+    /// The entries at the front of the queue that are on their way.
+    sent: usize,
+    send_at: Instant,
+    durable: Position,
+    lost: u64,
+    failure: Option<AuditError>,
+    meters: Arc<ShardMeters>,
+}
+
+impl Outbox {
+    /// An empty outbox.
+    #[must_use]
+    pub fn new(meters: Arc<ShardMeters>) -> Self {
+        Self {
+            merging: BTreeMap::new(),
+            merging_until: None,
+            denials: BTreeMap::new(),
+            queue: VecDeque::new(),
+            sent: 0,
+            send_at: Instant::ZERO,
+            durable: Position::default(),
+            lost: 0,
+            failure: None,
+            meters,
+        }
+    }
+
+    /// Takes an event that is written within a second.
+    pub fn note(&mut self, now: Now, mut event: AuditEvent) {
+        clip_event(&mut event);
+        let is_denial = event.result == AuditResult::Denied;
+        let waiting = self.merging.len() + self.queue.len();
+        if !self.merging.contains_key(&event) {
+            if waiting >= WAITING_MAX * if is_denial { 1 } else { 2 } {
+                return self.lose(1);
+            }
+            if is_denial {
+                self.limit_denials(&mut event);
+            }
+        }
+        let first = (self.merging.len(), now.wall, 0);
+        self.merging.entry(event).or_insert(first).2 += 1;
+        self.merging_until.get_or_insert(now.instant.after(MERGE));
+    }
+
+    /// Takes changes, which are written at once and never merged. They are durable once [`Self::durable`] reaches the result.
+    ///
+    /// # Errors
+    /// Too many entries wait; none was taken.
+    pub fn push(&mut self, entries: Vec<AuditEntry>) -> Result<Position, AuditError> {
+        // The login comes before the change that it led to.
+        self.flush();
+        if self.queue.len() + entries.len() > 3 * WAITING_MAX {
+            self.lose(entries.len() as u64);
+            return Err(AuditError::Unavailable);
+        }
+        for mut entry in entries {
+            clip_event(&mut entry.event);
+            clip(&mut entry.detail);
+            self.queue.push_back(entry);
+        }
+        Ok(Position(self.durable.0 + self.queue.len() as u64))
+    }
+
+    /// Queues the events of this second without waiting for its end.
+    pub fn flush(&mut self) {
+        let mut merged = Vec::from_iter(std::mem::take(&mut self.merging));
+        merged.sort_unstable_by_key(|(_, (order, ..))| *order);
+        let entry = |(event, (_, time, count))| AuditEntry {
+            event,
+            detail: String::new(),
+            time,
+            count,
+        };
+        self.queue.extend(merged.into_iter().map(entry));
+    }
+
+    /// The entries to append now.
+    pub fn poll_entries(&mut self, now: Now) -> Option<Vec<AuditEntry>> {
+        if self
+            .merging_until
+            .take_if(|until| *until <= now.instant)
+            .is_some()
+        {
+            self.flush();
+            self.denials.clear();
+        }
+        if self.lost > 0 && self.queue.len() < WAITING_MAX {
+            self.queue
+                .push_back(loss(now, std::mem::take(&mut self.lost)));
+        }
+        self.meters.audit_waiting.set_size(self.queue.len());
+        if self.sent > 0 || self.queue.is_empty() || self.send_at > now.instant {
+            return None;
+        }
+        self.sent = self.queue.len().min(APPEND_ENTRIES_MAX);
+        Some(self.queue.iter().take(self.sent).cloned().collect())
+    }
+
+    /// Takes the answer to the last append.
+    pub fn handle_appended(&mut self, now: Now, result: Result<(), AuditError>) {
+        let sent = std::mem::take(&mut self.sent);
+        assert!(sent > 0, "an answer follows an append");
+        match result {
+            Ok(()) => {
+                self.queue.drain(..sent);
+                self.durable.0 += sent as u64;
+                self.failure = None;
+            }
+            Err(AuditError::Loading) => self.send_at = now.instant.after(RETRY_LOADING),
+            Err(error) => {
+                self.send_at = now.instant.after(RETRY);
+                self.failure = Some(error);
+            }
+        }
+    }
+
+    /// When [`Self::poll_entries`] has work next.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        let send = (self.sent == 0 && !self.queue.is_empty()).then_some(self.send_at);
+        send.into_iter().chain(self.merging_until).min()
+    }
+
+    /// The end of the entries that are durable.
+    #[must_use]
+    pub const fn durable(&self) -> Position {
+        self.durable
+    }
+
+    /// Why the last append failed, if it did.
+    #[must_use]
+    pub const fn failure(&self) -> Option<AuditError> {
+        self.failure
+    }
+
+    /// A client that tries a new name each time must not fill the disk.
+    fn limit_denials(&mut self, event: &mut AuditEvent) {
+        let count = self.denials.entry(event.address).or_default();
+        *count += 1;
+        if *count > DENIALS_PER_ADDRESS_MAX {
+            (event.principal, event.resource) = ("*".to_owned(), "*".to_owned());
+            event.rule =
+                format!("more than {DENIALS_PER_ADDRESS_MAX} different denials in a second");
+        }
+    }
+
+    fn lose(&mut self, count: u64) {
+        self.lost += count;
+        self.meters.audit_lost.add(count);
+    }
+}
+
+fn loss(now: Now, count: u64) -> AuditEntry {
+    let event = AuditEvent {
+        principal: String::new(),
+        address: Ipv4Addr::UNSPECIFIED.into(),
+        action: "LOST",
+        resource: "audit".to_owned(),
+        result: AuditResult::Failed,
+        rule: "too many events waited for the audit log".to_owned(),
+    };
+    AuditEntry {
+        event,
+        detail: String::new(),
+        time: now.wall,
+        count,
+    }
+}
+
+fn clip_event(event: &mut AuditEvent) {
+    [&mut event.principal, &mut event.resource, &mut event.rule]
+        .into_iter()
+        .for_each(clip);
+}
+
+fn clip(text: &mut String) {
+    if text.len() > TEXT_BYTES_MAX {
+        *text = format!("{}…", &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]);
+    }
+}

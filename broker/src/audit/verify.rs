@@ -1,0 +1,194 @@
+//! The check of an audit log, with nothing but a public key.
+//!
+//! Owns: [`Verifier`] and the faults that it names.
+//! Never: trusts a record that no signed head follows.
+//! Invariants: the first fault is reported; memory grows only with the number of heads.
+//! Source: docs/audit.md.
+
+use std::collections::BTreeMap;
+
+use crypto::signature::{PublicKey, sha256};
+use serde_json::Value;
+
+use super::chain::{HEAD, SIGNATURE};
+
+/// The first thing that is wrong with a chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Fault {
+    /// The bytes are not a record.
+    #[error("record {0} is not an audit record of version 1")]
+    Unreadable(u64),
+    /// Another number stands where this one belongs.
+    #[error("record {expected} is missing or out of order: record {found} stands in its place")]
+    Misplaced {
+        /// The number that belongs there.
+        expected: u64,
+        /// The number that is there.
+        found: u64,
+    },
+    /// The next record holds another hash of it.
+    #[error("record {0} was edited, or the hash of it in the next record was")]
+    Edited(u64),
+    /// A signature does not fit.
+    #[error(
+        "head {0} is not signed with this key: it was edited, the records before it were rewritten, or the key is another one"
+    )]
+    Forged(u64),
+    /// A signed head is known and the chain has another record in its place.
+    #[error("head {0} was replaced: the chain was rewritten")]
+    Replaced(u64),
+    /// The chain ends before a signed head.
+    #[error("the log was cut: records {from} to {head} are missing")]
+    Cut {
+        /// The first missing record.
+        from: u64,
+        /// The head that proves it.
+        head: u64,
+    },
+    /// The chain begins behind a signed head.
+    #[error(
+        "the log begins behind head {0}: it was cut at the front, or audit.retention has passed since that head"
+    )]
+    BeginsLate(u64),
+    /// Anybody can make a chain without a head.
+    #[error("the log has no signed head, so it proves nothing")]
+    Unsigned,
+}
+
+/// A chain without a fault.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Summary {
+    /// The `seq` of its first record.
+    pub first: u64,
+    /// The time of its first record.
+    pub since: String,
+    /// The `seq` of its last head.
+    pub signed_last: u64,
+    /// The number of records behind that head.
+    pub unsigned: u64,
+}
+
+/// Checks records one by one, oldest first.
+#[derive(Debug)]
+pub struct Verifier {
+    key: PublicKey,
+    /// Hashes of heads that are known from elsewhere and were not met yet.
+    awaited: BTreeMap<u64, String>,
+    /// The heads so far, ascending.
+    heads: Vec<u64>,
+    /// The number and hash of the last record.
+    last: Option<(u64, String)>,
+    summary: Summary,
+}
+
+impl Verifier {
+    /// A verifier that has seen no record.
+    #[must_use]
+    pub fn new(key: PublicKey) -> Self {
+        Self {
+            key,
+            awaited: BTreeMap::new(),
+            heads: Vec::new(),
+            last: None,
+            summary: Summary::default(),
+        }
+    }
+
+    /// Demands that the chain contains a head that was kept elsewhere.
+    ///
+    /// # Errors
+    /// It is no head of this key, or contradicts another one.
+    pub fn await_head(&mut self, head: &[u8]) -> Result<(), Fault> {
+        let (seq, _) = read(head).ok_or(Fault::Unreadable(0))?;
+        self.check_signature(seq, head)?;
+        match self.awaited.insert(seq, sha256(head)) {
+            Some(other) if other != sha256(head) => Err(Fault::Replaced(seq)),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Checks the next record.
+    ///
+    /// # Errors
+    /// It does not continue the chain.
+    pub fn push(&mut self, record: &[u8]) -> Result<(), Fault> {
+        let expected = self.next();
+        let (seq, fields) = read(record).ok_or(Fault::Unreadable(expected))?;
+        match &self.last {
+            None => {
+                self.summary.first = seq;
+                fields["time"]
+                    .as_str()
+                    .unwrap_or_default()
+                    .clone_into(&mut self.summary.since);
+            }
+            Some(_) if seq != expected => {
+                return Err(Fault::Misplaced {
+                    expected,
+                    found: seq,
+                });
+            }
+            Some((last, hash)) if fields["prev"] != hash.as_str() => {
+                return Err(Fault::Edited(*last));
+            }
+            Some(_) => {}
+        }
+        if fields["action"] == HEAD {
+            self.check_signature(seq, record)?;
+            // After a restart the broker signs whatever it finds. The head before, which it takes from the metadata, gives a
+            // rewritten chain away.
+            let before = fields["prev_head"]
+                .as_u64()
+                .filter(|head| *head >= self.summary.first);
+            if let Some(head) = before.filter(|head| self.heads.binary_search(head).is_err()) {
+                return Err(Fault::Replaced(head));
+            }
+            self.heads.push(seq);
+        }
+        let hash = sha256(record);
+        if self.awaited.remove(&seq).is_some_and(|known| known != hash) {
+            return Err(Fault::Replaced(seq));
+        }
+        self.last = Some((seq, hash));
+        Ok(())
+    }
+
+    /// Ends the check.
+    ///
+    /// # Errors
+    /// A known head was not met, or there was no head.
+    pub fn finish(self) -> Result<Summary, Fault> {
+        let from = self.next();
+        match self.awaited.last_key_value() {
+            Some((&head, _)) if head >= from => return Err(Fault::Cut { from, head }),
+            Some((&head, _)) => return Err(Fault::BeginsLate(head)),
+            None => {}
+        }
+        let signed_last = *self.heads.last().ok_or(Fault::Unsigned)?;
+        Ok(Summary {
+            signed_last,
+            unsigned: from - signed_last - 1,
+            ..self.summary
+        })
+    }
+
+    fn next(&self) -> u64 {
+        self.last.as_ref().map_or(0, |(seq, _)| seq + 1)
+    }
+
+    fn check_signature(&self, seq: u64, head: &[u8]) -> Result<(), Fault> {
+        let text = str::from_utf8(head)
+            .ok()
+            .and_then(|text| text.strip_suffix("\"}"));
+        match text.and_then(|text| text.rsplit_once(SIGNATURE)) {
+            Some((signed, signature)) if self.key.accepts(signed.as_bytes(), signature) => Ok(()),
+            Some(_) | None => Err(Fault::Forged(seq)),
+        }
+    }
+}
+
+fn read(record: &[u8]) -> Option<(u64, Value)> {
+    let fields: Value = serde_json::from_slice(record).ok()?;
+    let seq = fields["seq"].as_u64().filter(|seq| *seq < u64::MAX)?;
+    (fields["v"] == 1).then_some((seq, fields))
+}

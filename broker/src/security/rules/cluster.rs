@@ -1,0 +1,113 @@
+//! The rights on the cluster: users, ACLs, quotas, the quorum.
+//!
+//! Owns: their rules, and how their changes read in the audit log.
+//! Never: writes a credential into an event (V6).
+//! Invariants: giving a right or a password needs ALTER on the cluster.
+//! Source: docs/rights.md.
+
+use std::sync::Arc;
+
+use api::access::Operation::{Alter, AlterConfigs, Describe, DescribeConfigs};
+use api::access::Resource::Cluster;
+use api::quota::{QuotaChange, Whom};
+use api::token::Asker;
+use api::{AclCommand, ClusterCommand, LoginCommand, QuotaCommand, SurveyCommand};
+
+use super::{Judge, Review, Ruling, broker_only, needs};
+
+pub(super) fn cluster(judge: &mut Judge<'_>, command: &ClusterCommand) -> Ruling {
+    match command {
+        ClusterCommand::Quorum => needs(judge, Describe, Cluster),
+        ClusterCommand::Telemetry(_) => Ok(Review::None),
+    }
+}
+
+pub(super) fn survey(judge: &mut Judge<'_>, command: &SurveyCommand) -> Ruling {
+    match command {
+        // These name topics by id only.
+        SurveyCommand::Partitions { .. }
+        | SurveyCommand::Bytes { .. }
+        | SurveyCommand::Space { .. } => needs(judge, Describe, Cluster),
+        SurveyCommand::Groups { .. } => broker_only(judge),
+    }
+}
+
+pub(super) fn quota(judge: &mut Judge<'_>, command: &QuotaCommand) -> Ruling {
+    match command {
+        QuotaCommand::Describe(_) => needs(judge, DescribeConfigs, Cluster),
+        QuotaCommand::Alter {
+            changes,
+            validate_only,
+        } => {
+            let made = changes.iter().filter(|_| !validate_only);
+            judge.require_changes(AlterConfigs, made.map(altered_quota))?;
+            Ok(Review::None)
+        }
+        QuotaCommand::Report { .. } | QuotaCommand::Count { .. } => broker_only(judge),
+    }
+}
+
+pub(super) fn login(judge: &mut Judge<'_>, command: &mut LoginCommand) -> Ruling {
+    match command {
+        LoginCommand::Step { .. } => Ok(Review::None),
+        LoginCommand::Tokens { asker, .. } => {
+            *asker = Some(Asker {
+                principal: Arc::clone(&judge.identity.principal),
+                is_admin: judge.permits(Alter, Cluster),
+            });
+            Ok(Review::None)
+        }
+        LoginCommand::Users(_) => needs(judge, Describe, Cluster),
+        LoginCommand::Alter(changes) => {
+            let changes = changes.iter().map(|change| {
+                let action = if change.credential.is_some() {
+                    "SET_PASSWORD"
+                } else {
+                    "DELETE_PASSWORD"
+                };
+                (
+                    action,
+                    format!("user:{}", change.user),
+                    change.mechanism.name().to_owned(),
+                )
+            });
+            judge.require_changes(Alter, changes)?;
+            Ok(Review::None)
+        }
+    }
+}
+
+pub(super) fn acl(judge: &mut Judge<'_>, command: &AclCommand) -> Ruling {
+    match command {
+        AclCommand::Describe(_) => judge.require(Describe, Cluster)?,
+        AclCommand::Create(acls) => {
+            let changes = acls
+                .iter()
+                .map(|acl| ("CREATE_ACL", acl.resources(), acl.to_string()));
+            judge.require_changes(Alter, changes)?;
+        }
+        AclCommand::Delete(filters) => {
+            let changes = filters
+                .iter()
+                .map(|filter| ("DELETE_ACLS", Cluster.to_string(), filter.to_string()));
+            judge.require_changes(Alter, changes)?;
+        }
+    }
+    Ok(Review::None)
+}
+
+fn altered_quota(change: &QuotaChange) -> (&'static str, String, String) {
+    let parts = change.entity.parts().map(|(kind, whom)| match whom {
+        Whom::Named(name) => format!("{}:{name}", kind.name()),
+        Whom::Others => format!("{}:<default>", kind.name()),
+    });
+    let values = change.values.iter().map(|(key, value)| match value {
+        Some(value) => format!("{key}={value}"),
+        None => format!("-{key}"),
+    });
+    (
+        "ALTER_QUOTAS",
+        Vec::from_iter(parts).join(" "),
+        Vec::from_iter(values).join(" "),
+    )
+}

@@ -1,0 +1,31 @@
+//! The settings of rights and of the audit log.
+//!
+//! Owns: the form of `super-users`.
+//! Never: reads a key file; `boot` does.
+//! Invariants: rights are enforced wherever clients log in.
+//! Source: docs/rights.md, docs/audit.md.
+
+use api::access::Policy;
+use broker::audit::{AuditConfig, Required};
+
+use crate::config::Settings;
+
+pub(super) fn policy(settings: &Settings) -> Policy {
+    Policy {
+        is_enforced: settings.is_on("login"),
+        super_users: Policy::users_of(settings.text("super-users")),
+        allows_if_none: settings.is_on("acl.allow-if-none"),
+    }
+}
+
+pub(super) fn audit(settings: &Settings) -> AuditConfig {
+    AuditConfig {
+        required: match settings.text("audit.required") {
+            "none" => Required::None,
+            "all" => Required::All,
+            _ => Required::Admin,
+        },
+        retention_ms: Some(settings.number("audit.retention")).filter(|ms| *ms > 0),
+        key: None,
+    }
+}
