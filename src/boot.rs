@@ -12,8 +12,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::gateway::{Gateway, health};
-use api::SessionFactory;
-use api::login::Mechanism;
 use broker::metadata::Image;
 use broker::{BrokerConfig, Shard, ShardConfig};
 use control::{ControlConfig, ControlError, ControlHandle};
@@ -23,18 +21,18 @@ use model::ids::ShardId;
 use model::meter::table::CoreMeters;
 use shards::disk::ballast::{self, Ballast};
 use shards::disk::{DirectoryLock, LockError};
-use shards::{
-    CoreConfig, Limit, ListenError, Listeners, MachineError, Running, StartConfig, StartError,
-};
+use shards::{CoreConfig, Limit, ListenError, MachineError, Running, StartConfig, StartError};
 use storage::exec::Recovered;
 use storage::{StallLimits, Store, StoreConfig};
 
 mod advertise;
 mod audit_key;
+pub(crate) mod certificates;
 pub(crate) mod directory;
 mod first_user;
 mod gateway;
 mod identity;
+pub(crate) mod listeners;
 mod notify;
 mod ready;
 pub(crate) mod recovery;
@@ -43,10 +41,12 @@ mod signals;
 
 pub(crate) use self::first_user::password_file;
 pub(crate) use self::gateway::{HttpConfig, IfTaken};
-use crate::config::Endpoint;
 use crate::{logging, secrets};
-pub(crate) use advertise::Advertised;
+pub(crate) use advertise::{Advertised, outer_address};
+use certificates::Files;
+use certificates::reload::{Reloader, Reloads};
 use directory::Directory;
+use listeners::{Bound, Listener};
 use notify::Supervisor;
 pub(crate) use ready::ReadyError;
 use ready::ReadyFile;
@@ -60,13 +60,15 @@ const STOP_MAX: Duration = Duration::from_secs(8);
 pub(crate) struct ServeConfig {
     /// Directory that holds all data.
     pub(crate) data_dir: PathBuf,
-    /// Address of the Kafka listener; port zero lets the system choose.
-    pub(crate) kafka_listen: SocketAddr,
-    /// What clients are told; an address of the listener if `None`.
-    pub(crate) kafka_advertise: Option<Endpoint>,
-    /// TLS of the Kafka listener; it speaks in the clear without.
+    /// The Kafka listeners; at least one. The metadata holds the address of the first.
+    pub(crate) listeners: Vec<Listener>,
+    /// TLS of the listeners that speak it.
     pub(crate) tls: Option<Arc<tls::Acceptor>>,
-    /// Whether clients of the Kafka listener must log in.
+    /// The files that `tls` was made from, and their digest at that time.
+    pub(crate) tls_files: (Files, u64),
+    /// Requests to read them again.
+    pub(crate) reloads: Reloads,
+    /// Whether some listener has SASL.
     pub(crate) login: bool,
     /// Health, metrics and state over HTTP; none if `None`.
     pub(crate) http: Option<HttpConfig>,
@@ -106,8 +108,9 @@ impl Default for ServeConfig {
     fn default() -> Self {
         Self {
             data_dir: PathBuf::from("rapidmq-data"),
-            kafka_listen: SocketAddr::from(([127, 0, 0, 1], 9092)),
-            kafka_advertise: None,
+            listeners: Vec::new(),
+            tls_files: Default::default(),
+            reloads: Reloads::default(),
             tls: None,
             login: false,
             http: None,
@@ -187,6 +190,8 @@ pub(crate) struct Serving {
     pub(crate) http: Option<SocketAddr>,
     /// What its clients are told.
     pub(crate) advertised: Advertised,
+    /// Every Kafka listener, the one above first.
+    pub(crate) listeners: Vec<Bound>,
 }
 
 /// Runs the broker until a signal asks it to stop; `greet` is called once every core serves.
@@ -194,16 +199,16 @@ pub(crate) struct Serving {
 /// # Errors
 /// It could not be started, or the stop was not orderly.
 pub(crate) fn serve(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Result<(), BootError> {
-    let signals = StopSignals::catch().map_err(system("signal handlers"))?;
+    let signals = StopSignals::catch(config.reloads.clone()).map_err(system("signal handlers"))?;
     let lock = DirectoryLock::acquire(&config.data_dir)?;
     let ready = config.ready_file.as_deref().map(ReadyFile::prepare);
     let mut ready = ready.transpose()?;
     let gateway = gateway::start(config)?;
     let directory = Directory::open_or_format(config)?;
     let (running, serving) = start(config, &directory, gateway.as_ref())?;
-    let published = ready
-        .as_mut()
-        .map_or(Ok(()), |ready| ready.publish(serving.kafka, serving.http));
+    let published = ready.as_mut().map_or(Ok(()), |ready| {
+        ready.publish(serving.kafka, serving.http, &serving.listeners)
+    });
     let supervisor = Supervisor::find();
     if published.is_ok() {
         supervisor.ready();
@@ -299,9 +304,8 @@ fn start(
     recovery::remove_orphans(&config.data_dir, &recovered);
     keep_ballast(config);
     state.begin("waits for the port of Kafka clients", 0);
-    let listeners = Listeners::bind(config.kafka_listen, usize::from(shards))?;
-    let bound = listeners.address();
-    let advertised = advertise::advertised(config.kafka_advertise.as_ref(), bound);
+    let (listeners, all) = listeners::bind(config, &kafka_config(config, &broker), shards)?;
+    let (bound, advertised) = (all[0].listener.address, all[0].advertised.clone());
     state.begin("reads the metadata", 0);
     let heard = Arc::clone(&state);
     let subscriptions = Arc::clone(&config.kafka.subscriptions);
@@ -329,7 +333,6 @@ fn start(
         cores: cores(config, &broker, &control, &image, recovered)?,
         listeners,
         data_dir: config.data_dir.clone(),
-        factory: sessions(config, &broker),
         image,
         busy_poll: config.busy_poll,
         request_bytes_max: config.request_bytes_max,
@@ -337,6 +340,7 @@ fn start(
         on_fatal: Arc::new(end_process),
     })?;
     control.attach(cores.core_ports());
+    watch_listeners(config, &all, &cores)?;
     // Where a relative one is depends on the folder of the start, which nobody remembers later.
     let data = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     tracing::info!(kafka = %bound, cores = shards, data = %data.display(), "serving");
@@ -355,22 +359,33 @@ fn start(
         kafka: cores.address(),
         http: gateway.map(Gateway::address),
         advertised,
+        listeners: all,
     };
     Ok((Broker { control, cores }, serving))
 }
 
-fn sessions(config: &ServeConfig, broker: &BrokerConfig) -> SessionFactory {
-    let own = kafka_config(config, broker);
-    // Whoever listens reads a password of PLAIN.
-    let is_safe = |one: &Mechanism| config.tls.is_some() || !one.needs_tls();
-    let kafka = match config.login {
-        true => kafka::login_factory(own, Mechanism::ALL.into_iter().filter(is_safe).collect()),
-        false => kafka::session_factory(own),
+/// Reports unprotected listeners, and starts to watch the certificates of the others.
+fn watch_listeners(config: &ServeConfig, all: &[Bound], cores: &Running) -> Result<(), BootError> {
+    let audit = cores.auditor();
+    listeners::report_insecure(all, &audit);
+    let Some(acceptor) = config.tls.clone() else {
+        return Ok(());
     };
-    match &config.tls {
-        Some(tls) => tls::wrap(Arc::clone(tls), tls::Profile::Mutual, kafka),
-        None => kafka,
-    }
+    let encrypted = all.iter().filter(|bound| bound.listener.has_tls);
+    let (files, in_use) = config.tls_files.clone();
+    let reloader = Reloader {
+        acceptor,
+        files,
+        in_use,
+        advertised: encrypted
+            .map(|bound| bound.advertised.host.clone())
+            .collect(),
+        reloads: config.reloads.clone(),
+        audit,
+    };
+    reloader
+        .start(&config.data_dir)
+        .map_err(system("thread for certificates"))
 }
 
 /// A start does not fail for want of ballast.

@@ -47,6 +47,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use rapidmq_perf::bench::Target;
 
 use client::{Access, Cluster, Login};
 use context::{Chosen, Context};
@@ -342,18 +343,21 @@ impl Remote {
         }
     }
 
-    /// Where the brokers are, for what speaks to them in the clear and as nobody.
+    /// The broker as a benchmark reaches it; `pid` is its process on this machine.
     ///
     /// # Errors
-    /// There is no such context, or TLS or a login is asked for.
-    pub(crate) fn open_bootstrap(&self) -> Result<String, Failure> {
-        let access = self.access(Duration::ZERO)?;
-        if access.tls.is_some() || access.login.is_some() {
-            let what = "a benchmark speaks no TLS and does not log in";
-            return Err(Failure::new(Kind::Usage, what)
-                .fix("name a listener without both with --bootstrap HOST:PORT"));
-        }
-        self.bootstrap()
+    /// There is no such context, or a file with credentials cannot be used.
+    pub(crate) fn target(&self, pid: Option<u32>) -> Result<Target, Failure> {
+        let timeout = self.timeout_ms().unsigned_abs().max(1);
+        let access = self.access(Duration::from_millis(timeout.into()))?;
+        let is_secured = access.tls.is_some() || access.login.is_some();
+        Ok(Target {
+            name: "rapidmq".to_owned(),
+            address: self.bootstrap()?,
+            pid,
+            directory: None,
+            dial: is_secured.then(|| Arc::new(access) as _),
+        })
     }
 
     /// Whoever names an address means none of a context's files.

@@ -13,7 +13,7 @@ mod keys;
 mod tests;
 mod value;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::Path;
 
@@ -42,7 +42,7 @@ pub(crate) enum Origin {
 /// Values of every key, validated.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    values: BTreeMap<&'static str, (String, Origin)>,
+    values: BTreeMap<String, (String, Origin)>,
     remarks: Vec<String>,
 }
 
@@ -51,7 +51,13 @@ impl Settings {
     pub(crate) fn defaults() -> Self {
         let values = KEYS
             .iter()
-            .map(|key| (key.name, (key.default.to_owned(), Origin::Default)));
+            .filter(|key| keys::of_listener(key.name).is_none())
+            .map(|key| {
+                (
+                    key.name.to_owned(),
+                    (key.default.to_owned(), Origin::Default),
+                )
+            });
         Self {
             values: values.collect(),
             remarks: Vec::new(),
@@ -110,6 +116,7 @@ impl Settings {
                     })?;
                     self.set(key.name, value, Origin::Environment)?;
                 }
+                Owner::Listener(name) => self.set(&name, value.to_string_lossy().into_owned(), Origin::Environment)?,
                 Owner::Service => of_services.push(shown.into_owned()),
                 Owner::Misspelt(key) => {
                     let meant = environment::variable_of(key);
@@ -143,6 +150,9 @@ impl Settings {
     /// There is no such key, or the value does not fit.
     pub(crate) fn set(&mut self, name: &str, value: String, origin: Origin) -> Result<(), Failure> {
         let key = keys::find(name)?;
+        // A bare number means milliseconds here.
+        let is_minutes = name.ends_with(".minutes") && value.parse::<u64>().is_ok();
+        let value = if is_minutes { value + "m" } else { value };
         key.kind.check(&value).map_err(|why| {
             let example = match key.default {
                 "" => key.kind.example(),
@@ -152,8 +162,18 @@ impl Settings {
                 .why(why)
                 .fix(format!("for example {name} = {example}"))
         })?;
-        self.values.insert(key.name, (value, origin));
+        let name = keys::of_listener(name).map_or(key.name, |_| name);
+        self.values.insert(name.to_owned(), (value, origin));
         Ok(())
+    }
+
+    /// The listeners that some key `listener.NAME.*` was set for.
+    pub(crate) fn listener_names(&self) -> BTreeSet<&str> {
+        let parts = self
+            .values
+            .keys()
+            .filter_map(|name| keys::of_listener(name));
+        parts.map(|(listener, _)| listener).collect()
     }
 
     /// The value of a key in the table.
@@ -192,10 +212,18 @@ impl Settings {
 
     /// Every key with its value and where that came from.
     pub(crate) fn shown(&self) -> Vec<Setting> {
-        let settings = KEYS.iter().map(|key| Setting {
-            name: key.name,
-            value: self.text(key.name).to_owned(),
-            source: match self.origin(key.name) {
+        let named = KEYS.iter().flat_map(|key| {
+            let is_of_key =
+                move |name: &&String| keys::find(name).is_ok_and(|found| found.name == key.name);
+            self.values
+                .keys()
+                .filter(is_of_key)
+                .map(move |name| (name, key))
+        });
+        let settings = named.map(|(name, key)| Setting {
+            name: name.clone(),
+            value: self.text(name).to_owned(),
+            source: match self.origin(name) {
                 Origin::Default => "default",
                 Origin::File => "file",
                 Origin::Environment => "environment",

@@ -85,7 +85,7 @@ pub struct Event {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting {
     /// As in the configuration file.
-    pub name: &'static str,
+    pub name: String,
     /// What it is; never a secret.
     pub value: String,
     /// `default`, `file`, `environment` or `flag`.
@@ -107,6 +107,17 @@ pub struct Finding {
     pub found: String,
     /// What to do about it.
     pub fix: String,
+}
+
+/// The state of the listeners' protection.
+#[derive(Clone, Copy, Debug)]
+pub struct Protection {
+    /// Kafka listeners that other machines reach without TLS or without a login.
+    pub insecure_listeners: usize,
+    /// When the broker's certificate expires, seconds since 1970; 0 without TLS.
+    pub certificate_expiry_s: u64,
+    /// Whether the last reload of the certificates was refused.
+    pub has_reload_failed: bool,
 }
 
 /// How results are written.
@@ -150,11 +161,14 @@ pub trait Operator: Send + Sync {
     /// on its standard output.
     ///
     /// # Errors
-    /// The system gives no process.
+    /// The system gives no process; `Unsupported` if the process would need credentials.
     fn measure(&self, address: &str, arguments: &[String]) -> io::Result<Child>;
 
     /// What the lines of such a process say together; `price` is that of this machine.
     fn report(&self, lines: &[String], price: Option<f64>, form: ReportForm) -> String;
+
+    /// The state of the listeners' protection.
+    fn protection(&self) -> Protection;
 
     /// Log lines that nobody took and that were lost.
     fn lines_lost(&self) -> u64;

@@ -221,6 +221,10 @@ problems! {
     BENCHMARK_RUNS = "RMQ-7010" 409 "a benchmark runs",
         "two at a time would measure each other",
         "wait for its end, or stop it";
+    /// The broker has no credentials of its own to give to a load generator.
+    BENCHMARK_SECURED = "RMQ-7011" 409 "a secured broker cannot measure itself",
+        "the load generator is a Kafka client and needs credentials of its own",
+        "run `rapidmq bench scale --report report.html` with --authority, --as and --password-file";
 }
 
 /// Something that went wrong.

@@ -272,7 +272,7 @@ pub trait Session {
         let _ = worked;
     }
 
-    /// Work that must be done elsewhere before the session goes on. There is one at a time.
+    /// Work that must be done elsewhere before the session goes on. Each layer has one at a time.
     fn poll_job(&mut self) -> Option<Job> {
         None
     }
@@ -311,6 +311,11 @@ pub trait Session {
 
     /// Whether so many requests are unanswered that the shell must stop reading this connection.
     fn is_full(&self) -> bool;
+
+    /// Whether the handshake or the first login is still under way. The shell does not ask again once it is over.
+    fn is_logging_in(&self) -> bool {
+        false
+    }
 
     /// Bytes of request frames taken but not yet answered; the shell keeps that much memory reserved.
     fn bytes_in_flight(&self) -> usize;

@@ -17,12 +17,14 @@ pub mod kafka_request;
 pub mod kafka_stream;
 pub mod login;
 pub mod metadata_codec;
+pub mod principal_rules;
 pub mod raft_files;
 pub mod raft_message;
 pub mod recovery;
 mod replies;
 pub mod sasl;
 pub mod storage_format;
+pub mod tls_records;
 
 // Links to parts of the root package, which is no library, at the paths they have there.
 #[expect(dead_code, reason = "the binary uses the rest")]

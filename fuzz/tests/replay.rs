@@ -10,7 +10,7 @@ use std::path::Path;
 
 type Target = (&'static str, fn(&[u8]));
 
-const TARGETS: [Target; 16] = [
+const TARGETS: &[Target] = &[
     ("batch", rapidmq_fuzz::batch::run),
     ("codec", rapidmq_fuzz::codec::run),
     ("configuration", rapidmq_fuzz::configuration::run),
@@ -27,6 +27,8 @@ const TARGETS: [Target; 16] = [
     ("recovery", rapidmq_fuzz::recovery::run),
     ("sasl", rapidmq_fuzz::sasl::run),
     ("storage_format", rapidmq_fuzz::storage_format::run),
+    ("principal_rules", rapidmq_fuzz::principal_rules::run),
+    ("tls_records", rapidmq_fuzz::tls_records::run),
 ];
 
 #[test]

@@ -13,7 +13,9 @@ use std::rc::Rc;
 
 use api::Problem;
 use api::operator::ReportForm;
-use api::problem::{BAD_PARAMETER, BENCHMARK_RUNS, NO_SUCH_BENCHMARK, STARTING, STORAGE};
+use api::problem::{
+    BAD_PARAMETER, BENCHMARK_RUNS, BENCHMARK_SECURED, NO_SUCH_BENCHMARK, STARTING, STORAGE,
+};
 use hyper::Method;
 use hyper::header::CONTENT_DISPOSITION;
 use model::limits::http::{BENCHMARKS_MAX, CHOICES_MAX};
@@ -238,7 +240,10 @@ pub(crate) async fn start(ask: Ask) -> Result<Answer, Problem> {
     let process = desk
         .operator
         .measure(&serving.kafka.to_string(), &asked.arguments());
-    let process = process.map_err(|error| Problem::new(STORAGE, error.to_string()))?;
+    let process = process.map_err(|error| match error.kind() {
+        std::io::ErrorKind::Unsupported => Problem::new(BENCHMARK_SECURED, error.to_string()),
+        _ => Problem::new(STORAGE, error.to_string()),
+    })?;
     let number = benchmarks.next.get() + 1;
     benchmarks.next.set(number);
     tracing::info!(

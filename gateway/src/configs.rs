@@ -187,7 +187,7 @@ fn show(setting: &Setting) -> Value {
 pub(crate) async fn alter(ask: Ask) -> Result<Answer, Problem> {
     let wanted: Settings = ask.body_as()?;
     let fixed = ask.desk.operator.settings();
-    if let Some(key) = fixed.iter().find(|key| wanted.contains_key(key.name)) {
+    if let Some(key) = fixed.iter().find(|key| wanted.contains_key(&key.name)) {
         let detail = format!(
             "{} holds until the next start; set it in the configuration file",
             key.name

@@ -7,6 +7,7 @@
 
 use std::fs;
 
+use api::Operator;
 use model::meter::table::ProcessMeters;
 use rustix::process::Resource;
 use rustix::time::ClockId;
@@ -22,7 +23,7 @@ pub(crate) fn note_start(meters: &ProcessMeters) {
 }
 
 /// Fills in what changes.
-pub(crate) fn look(meters: &ProcessMeters, phase: Phase, lines_lost: u64) {
+pub(crate) fn look(meters: &ProcessMeters, phase: Phase, operator: &dyn Operator) {
     let cpu = rustix::time::clock_gettime(ClockId::ProcessCPUTime);
     let cpu = cpu.tv_sec.unsigned_abs() * 1_000_000_000 + cpu.tv_nsec.unsigned_abs();
     meters.cpu.add(cpu.saturating_sub(meters.cpu.get()));
@@ -37,9 +38,21 @@ pub(crate) fn look(meters: &ProcessMeters, phase: Phase, lines_lost: u64) {
     let limit = rustix::process::getrlimit(Resource::Nofile).current;
     meters.descriptors_max.set(limit.unwrap_or(u64::MAX));
     meters.phase.set(phase as u64);
+    meters.lines_lost.add(
+        operator
+            .lines_lost()
+            .saturating_sub(meters.lines_lost.get()),
+    );
+    let protection = operator.protection();
+    meters.insecure.set_size(protection.insecure_listeners);
+    meters.certificate_expiry.set(
+        protection
+            .certificate_expiry_s
+            .saturating_mul(1_000_000_000),
+    );
     meters
-        .lines_lost
-        .add(lines_lost.saturating_sub(meters.lines_lost.get()));
+        .reload_failed
+        .set(protection.has_reload_failed.into());
 }
 
 fn resident_pages() -> Option<usize> {

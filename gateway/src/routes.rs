@@ -375,11 +375,7 @@ fn explain(code: &str) -> Result<Answer, Problem> {
 /// The cells of the cores, and what only a survey tells if the cores answer.
 async fn scrape(ask: Ask) -> Result<Answer, Problem> {
     let desk = &ask.desk;
-    process::look(
-        &desk.process,
-        desk.state.phase(),
-        desk.operator.lines_lost(),
-    );
+    process::look(&desk.process, desk.state.phase(), &*desk.operator);
     let families = metrics::gather(desk.meters(), &desk.process);
     // What takes longer is there at the next scrape; this one has what was known before.
     let tables = timeout(SURVEY_TIME_MAX, desk.tables()).await.ok();

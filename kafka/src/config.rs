@@ -1,12 +1,13 @@
 //! What the operator may set about this protocol, and who this broker is.
 //!
 //! Owns: [`KafkaConfig`].
-//! Never: holds what the broker decides while it runs (addresses, defaults of topics, groups).
+//! Never: holds what the broker decides while it runs (defaults of topics, groups).
 //! Invariants: every value is at most its ceiling in `model::limits`.
 //! Source: kafka.md appendix A.
 
 use std::sync::Arc;
 
+use api::metadata::BrokerEndpoint;
 use model::ids::BrokerId;
 use model::limits::{CONNECTION_REQUESTS_MAX, FETCH_BYTES_MAX, FRAME_BYTES_MAX};
 use model::meter::Gauge;
@@ -29,6 +30,8 @@ pub struct KafkaConfig {
     /// How many subscriptions to the metrics of clients there are. Without one, clients are not told that they could send
     /// any: some say a line about it on the terminal of their user.
     pub subscriptions: Arc<Gauge>,
+    /// Host and port that clients of this listener are told for this broker; those in the metadata if `None`.
+    pub advertised: Option<(String, u16)>,
 }
 
 impl Default for KafkaConfig {
@@ -41,11 +44,22 @@ impl Default for KafkaConfig {
             cluster_id: String::new(),
             broker: BrokerId::new(1),
             subscriptions: Arc::default(),
+            advertised: None,
         }
     }
 }
 
 impl KafkaConfig {
+    /// A broker as the clients of this listener reach it.
+    pub(crate) fn reachable(&self, mut endpoint: BrokerEndpoint) -> BrokerEndpoint {
+        if let Some(advertised) = &self.advertised
+            && endpoint.id == self.broker
+        {
+            (endpoint.host, endpoint.port) = advertised.clone();
+        }
+        endpoint
+    }
+
     /// Checks what the rest of the crate relies on.
     ///
     /// # Panics

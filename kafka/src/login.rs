@@ -572,6 +572,10 @@ impl Session for LoginSession {
         self.is_busy() || self.inner.is_full()
     }
 
+    fn is_logging_in(&self) -> bool {
+        self.login.is_none()
+    }
+
     fn handle_work(&mut self, worked: Duration) {
         self.inner.handle_work(worked);
     }

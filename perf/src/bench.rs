@@ -6,7 +6,9 @@
 //! Source: performance.md section 5.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
+use crate::address::{Address, Dial};
 use crate::books::{Books, Ends};
 use crate::engine::{self, Positions};
 use crate::environment::Environment;
@@ -14,7 +16,7 @@ use crate::error::BenchError;
 use crate::load::Load;
 use crate::process::Accounting;
 use crate::report::RunReport;
-use crate::setup::{Control, Leaders, LogEnd, resolve};
+use crate::setup::{Control, Leaders, LogEnd};
 
 /// Whom to measure.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +29,16 @@ pub struct Target {
     pub pid: Option<u32>,
     /// Directory of its data, if it is on this machine.
     pub directory: Option<PathBuf>,
+    /// Opens its connections if they need TLS or a login.
+    pub dial: Option<Arc<dyn Dial>>,
+}
+
+impl Target {
+    /// The broker that is asked first.
+    #[must_use]
+    pub fn bootstrap(&self) -> Address {
+        Address::new(&self.address, self.dial.clone())
+    }
 }
 
 /// Carries out one run.
@@ -35,7 +47,7 @@ pub struct Target {
 /// The load makes no sense, the server refuses, or a connection fails.
 pub fn bench(load: &Load, target: &Target) -> Result<RunReport, BenchError> {
     load.check()?;
-    let address = resolve(&target.address)?;
+    let address = target.bootstrap();
     let leaders = if load.ruler {
         engine::single_leader(load, address)
     } else {

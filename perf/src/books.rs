@@ -32,7 +32,10 @@ impl Ends {
     pub fn read(topic: &str, leaders: &Leaders, end: LogEnd) -> Result<Self, BenchError> {
         let mut by_leader: BTreeMap<_, Vec<i32>> = BTreeMap::new();
         for (partition, leader) in leaders {
-            by_leader.entry(*leader).or_default().push(*partition);
+            by_leader
+                .entry(leader.clone())
+                .or_default()
+                .push(*partition);
         }
         let mut last = BTreeMap::new();
         for (leader, partitions) in by_leader {

@@ -35,6 +35,7 @@ pub(crate) fn load(args: &LoadArgs) -> Result<bool, BenchError> {
         address: args.bootstrap.clone(),
         pid: args.pid,
         directory: args.directory.clone(),
+        dial: None,
     };
     let report = bench(&load, &target)?;
     say(&report.text());
@@ -66,6 +67,11 @@ pub(crate) fn ruler(args: &RulerArgs) -> Result<bool, BenchError> {
     }
     say(&address.to_string());
     prepared.serve(&listener)?;
+    Ok(true)
+}
+
+pub(crate) fn cipher() -> Result<bool, BenchError> {
+    say(&format!("{:.0} MB/s", ruler::cipher::measure()?));
     Ok(true)
 }
 

@@ -13,11 +13,11 @@ mod worker;
 #[cfg(test)]
 mod tests;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::thread::{self, JoinHandle};
 
+use crate::address::Address;
 use crate::clock::{Clock, Nanos, nanos};
 use crate::error::BenchError;
 use crate::load::Load;
@@ -202,7 +202,10 @@ fn window_of(load: &Load, start: Nanos) -> Window {
 
 /// The one address of a run without set-up.
 #[must_use]
-pub fn single_leader(load: &Load, address: SocketAddr) -> Leaders {
+pub fn single_leader(load: &Load, address: impl Into<Address>) -> Leaders {
+    let address = address.into();
     let partitions = i32::try_from(load.partitions).unwrap_or(i32::MAX);
-    (0..partitions).map(|index| (index, address)).collect()
+    (0..partitions)
+        .map(|index| (index, address.clone()))
+        .collect()
 }

@@ -21,6 +21,9 @@ pub enum BenchError {
         /// Why it failed.
         source: io::Error,
     },
+    /// TLS or the login failed; the error is that of the [`crate::address::Dial`].
+    #[error(transparent)]
+    Dial(Box<dyn std::error::Error + Send + Sync>),
     /// The other side sent bytes that are no answer.
     #[error("{0}")]
     Garbage(String),

@@ -5,6 +5,7 @@
 //! Invariants: latency counts from the intended send time; what was not answered is reported, not left out.
 //! Source: performance.md sections 4 and 5.
 
+pub mod address;
 pub mod bench;
 pub mod books;
 pub mod clock;

@@ -31,6 +31,8 @@ enum Verb {
     Ruler(RulerArgs),
     /// Measure the raw device.
     Device(DeviceArgs),
+    /// Measure AES-256-GCM alone on one core, in MB/s.
+    Cipher,
     /// Start, load and stop both sides of every comparison of a scenario, in turn.
     Run {
         /// The number, for example P3.
@@ -166,6 +168,7 @@ fn run(cli: &Cli) -> Result<bool, BenchError> {
     match &cli.verb {
         Verb::Load(args) => commands::load(args),
         Verb::Ruler(args) => commands::ruler(args),
+        Verb::Cipher => commands::cipher(),
         Verb::Device(args) => commands::device(args),
         Verb::Run { scenario, rig } => commands::run(scenario, rig),
         Verb::Compare {

@@ -170,6 +170,7 @@ impl Rig {
             address: running.address().to_owned(),
             pid: Some(running.pid()),
             directory: Some(self.data.clone()),
+            dial: None,
         }
     }
 

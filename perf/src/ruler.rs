@@ -6,6 +6,7 @@
 //! before it answers.
 //! Source: performance.md sections 2 and 5.
 
+pub mod cipher;
 pub mod device;
 pub mod direct;
 pub mod frames;

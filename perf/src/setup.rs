@@ -26,6 +26,7 @@ use kafka_wire::{
 };
 use kafka_wire_core::{ApiVersion, DecodeLimits, Decoder, KafkaDecode, StrBytes};
 
+use crate::address::{Address, Transport};
 use crate::clock;
 use crate::error::BenchError;
 use crate::load::Load;
@@ -41,14 +42,14 @@ const LEADER_TRIES: u32 = 500;
 /// A blocking connection to one broker.
 #[derive(Debug)]
 pub struct Control {
-    stream: TcpStream,
-    address: SocketAddr,
+    stream: Box<dyn Transport>,
+    address: Address,
     correlation: i32,
     versions: BTreeMap<i16, (i16, i16)>,
 }
 
 /// The partitions of a topic and where each is led.
-pub type Leaders = BTreeMap<i32, SocketAddr>;
+pub type Leaders = BTreeMap<i32, Address>;
 
 /// Resolves `HOST:PORT`.
 ///
@@ -79,10 +80,13 @@ impl Control {
     ///
     /// # Errors
     /// The broker cannot be reached or does not speak Kafka.
-    pub fn open(address: SocketAddr) -> Result<Self, BenchError> {
-        let stream = connect(address)?;
+    pub fn open(address: Address) -> Result<Self, BenchError> {
+        let stream = address.open()?;
         let failed = || BenchError::network(format!("setting up {address}"));
-        stream.set_read_timeout(Some(TIMEOUT)).map_err(failed())?;
+        stream
+            .socket()
+            .set_read_timeout(Some(TIMEOUT))
+            .map_err(failed())?;
         let mut control = Self {
             stream,
             address,
@@ -176,7 +180,9 @@ impl Control {
         let answer = self.call(&request)?;
         let mut brokers = BTreeMap::new();
         for broker in &answer.brokers {
-            let address = resolve(&format!("{}:{}", broker.host.as_str(), broker.port))?;
+            let address =
+                self.address
+                    .sibling(&format!("{}:{}", broker.host.as_str(), broker.port));
             brokers.insert(broker.node_id, address);
         }
         let partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
@@ -184,7 +190,7 @@ impl Control {
             .filter(|partition| partition.error_code == 0)
             .filter_map(|partition| {
                 let leader = brokers.get(&partition.leader_id)?;
-                Some((partition.partition_index, *leader))
+                Some((partition.partition_index, leader.clone()))
             })
             .collect())
     }
@@ -287,7 +293,10 @@ impl Control {
             limits,
         )
         .map_err(|error| garbage(error.to_string()))?;
-        self.stream.write_all(&frame).map_err(failed())?;
+        self.stream
+            .write_all(&frame)
+            .and_then(|()| self.stream.flush())
+            .map_err(failed())?;
         let mut prefix = [0; 4];
         self.stream.read_exact(&mut prefix).map_err(failed())?;
         let len = usize::try_from(i32::from_be_bytes(prefix)).unwrap_or(usize::MAX);

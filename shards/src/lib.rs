@@ -9,7 +9,6 @@
 mod clock;
 pub mod disk;
 mod guest;
-mod jobs;
 mod machine;
 mod mailbox;
 mod mesh;
@@ -25,7 +24,7 @@ pub use disk::fs::open_for_check;
 pub use guest::Guest;
 pub use machine::{Limit, MachineError, claim};
 pub use net::farewell::shut_sockets_down;
-pub use net::listener::{ListenError, Listeners};
+pub use net::listener::{Door, ListenError, Listeners};
 pub use pump::Machine;
 pub use ring::probe_ring;
 pub use start::{

@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use api::audit::AuditEvent;
 use api::session::Parcel;
 use broker::{CoreMessage, CorePort};
 use crossbeam_channel::{Receiver, Sender};
@@ -27,6 +28,8 @@ pub(crate) enum Letter {
     File(Box<FileDone>),
     /// What came of a connection's job.
     Parcel(ConnectionId, Parcel),
+    /// An event of the process for the audit log.
+    Audit(Box<AuditEvent>),
     /// From main, after every core reported that it stopped: leave the loop.
     Leave,
 }

@@ -14,10 +14,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::access::Authorizer;
+use api::access::{ANONYMOUS, Authorizer};
 use api::quota::{Quota, Till};
 use api::session::Parcel;
-use api::{CommandSink, ConnectionContext, Reply, SessionError, SessionFactory, Ticket};
+use api::{CommandSink, ConnectionContext, Reply, SessionError, Ticket};
 use broker::admission::Admission;
 use bytes::BytesMut;
 use model::fatal::Fatal;
@@ -29,16 +29,20 @@ use model::time::{Instant, Now};
 pub(crate) mod connection;
 pub(crate) mod farewell;
 mod held;
+pub(crate) mod jobs;
 pub(crate) mod listener;
+mod lobby;
 pub(crate) mod report;
 #[cfg(test)]
 mod tests;
 pub(crate) mod timers;
 
-use crate::jobs::JobSlot;
 use crate::ring::{Message, Ring};
 use connection::{Connection, Ending, Memory};
 use held::Held;
+use jobs::JobSlot;
+use listener::Door;
+use lobby::{Arrival, Lobby};
 use report::Reporter;
 use timers::Timers;
 
@@ -49,8 +53,8 @@ pub(crate) struct NetConfig {
     pub(crate) shard: ShardId,
     /// How many there are.
     pub(crate) shards: u16,
-    /// Makes sessions.
-    pub(crate) factory: SessionFactory,
+    /// One per listener.
+    pub(crate) doors: Vec<Door>,
     /// Bytes of requests that may be in memory at a time.
     pub(crate) memory_bytes: usize,
     /// Descriptors of the process that may be in use when a connection comes; the others are for files.
@@ -80,7 +84,16 @@ pub(crate) struct Net {
     /// Ended connections whose sessions were not told yet.
     ended: VecDeque<Box<Connection>>,
     held: Held,
+    lobby: Lobby<Accepted>,
     is_stopping: bool,
+}
+
+/// A socket that has no session yet.
+struct Accepted {
+    socket: TcpStream,
+    peer: SocketAddr,
+    local: SocketAddr,
+    door: Door,
 }
 
 #[derive(Default)]
@@ -93,6 +106,8 @@ impl Net {
     /// No connection yet.
     pub(crate) fn new(config: NetConfig) -> Self {
         let memory = Admission::new(config.memory_bytes);
+        let descriptors = usize::try_from(config.descriptors_max).unwrap_or(usize::MAX);
+        let slots = CONNECTIONS_PER_SHARD_MAX.min(descriptors / usize::from(config.shards));
         Self {
             config,
             slots: Vec::new(),
@@ -106,6 +121,7 @@ impl Net {
             reporter: Reporter::default(),
             ended: VecDeque::new(),
             held: Held::default(),
+            lobby: Lobby::new(slots),
             is_stopping: false,
         }
     }
@@ -116,23 +132,23 @@ impl Net {
     }
 
     /// Takes a new connection.
-    pub(crate) fn accepted(&mut self, socket: TcpStream, now: Now) {
-        if self.is_stopping {
+    pub(crate) fn accepted(&mut self, socket: TcpStream, door: usize, now: Now) {
+        let Some(door) = self
+            .config
+            .doors
+            .get(door)
+            .filter(|_| !self.is_stopping)
+            .cloned()
+        else {
             return;
-        }
+        };
         if self.count >= CONNECTIONS_PER_SHARD_MAX {
-            self.config.meters.pump.refused.add(1);
-            self.reporter
-                .report(now.instant, None, &"connection limit of this core reached");
-            return;
+            return self.refuse("connection limit of this core reached", now);
         }
         // The kernel gives the lowest free number, so that as many are in use. Without one for the next journal file the
         // broker would have to end.
         if u64::try_from(socket.as_raw_fd()).is_ok_and(|used| used >= self.config.descriptors_max) {
-            self.config.meters.pump.refused.add(1);
-            let reason = "too many open files: allow more, `ulimit -n`";
-            self.reporter.report(now.instant, None, &reason);
-            return;
+            return self.refuse("too many open files: allow more, `ulimit -n`", now);
         }
         let (Ok(peer), Ok(local)) = (socket.peer_addr(), socket.local_addr()) else {
             // It was reset before we came to it.
@@ -142,6 +158,44 @@ impl Net {
         if !wait.is_zero() {
             return self.held.hold(socket, now.instant.after(wait));
         }
+        let accepted = Accepted {
+            socket,
+            peer,
+            local,
+            door,
+        };
+        if !accepted.door.has_handshake {
+            return self.open(accepted, now);
+        }
+        match self.lobby.arrive(peer.ip(), accepted, now.instant) {
+            Arrival::Begins(accepted) => self.open(accepted, now),
+            Arrival::Waits => {}
+            Arrival::Refused => self.refuse("too many connections have not logged in yet", now),
+        }
+    }
+
+    /// Opens the connections whose turn to log in has come.
+    pub(crate) fn open_called(&mut self, now: Now) {
+        while let Some(accepted) = self.lobby.poll_called() {
+            match self.is_stopping || self.count >= CONNECTIONS_PER_SHARD_MAX {
+                true => self.lobby.leave(accepted.peer.ip(), now.instant),
+                false => self.open(accepted, now),
+            }
+        }
+    }
+
+    fn refuse(&mut self, reason: &str, now: Now) {
+        self.config.meters.pump.refused.add(1);
+        self.reporter.report(now.instant, None, &reason);
+    }
+
+    fn open(&mut self, accepted: Accepted, now: Now) {
+        let Accepted {
+            socket,
+            peer,
+            local,
+            door,
+        } = accepted;
         let index = self.free.pop().unwrap_or_else(|| {
             self.slots.push(Slot::default());
             u32::try_from(self.slots.len() - 1).unwrap_or(u32::MAX)
@@ -159,18 +213,14 @@ impl Net {
             peer,
             local,
             meters: Arc::clone(&self.config.meters.door),
-            user: None,
+            user: door.is_anonymous.then(|| ANONYMOUS.into()),
             till: self.config.till.clone(),
             authorizer: self.config.authorizer.clone(),
         };
-        let session = (self.config.factory)(context, now);
-        slot.connection = Some(Box::new(Connection::new(
-            id,
-            socket,
-            peer,
-            session,
-            now.instant,
-        )));
+        let session = (door.factory)(context, now);
+        let mut connection = Connection::new(id, socket, peer, session, now.instant);
+        connection.enter(&door, now.instant);
+        slot.connection = Some(Box::new(connection));
         self.count += 1;
         self.touch(id);
     }
@@ -300,9 +350,9 @@ impl Net {
         self.hungry.pop()
     }
 
-    /// Whether [`Self::poll_hungry`] has something.
+    /// Whether [`Self::poll_hungry`] or [`Self::open_called`] has something.
     pub(crate) fn has_hungry(&self) -> bool {
-        !self.hungry.is_empty()
+        !self.hungry.is_empty() || self.lobby.has_called()
     }
 
     /// Hands a connection's waiting requests to its session.
@@ -361,10 +411,9 @@ impl Net {
         let Some(connection) = slot.connection.as_deref_mut().filter(|c| c.id() == id) else {
             return Ok(());
         };
-        if let Some(job) = connection.poll_job()
-            && !self.config.jobs.start(id, job)
-        {
-            connection.turn_away();
+        connection.start_job(&mut self.config.jobs, now);
+        if connection.has_just_logged_in() && connection.leave_lobby() {
+            self.lobby.leave(connection.peer().ip(), now);
         }
         match connection.serve(now, &mut self.memory, ring)? {
             Ok(next) => {
@@ -416,11 +465,15 @@ impl Net {
         let Some(slot) = self.slots.get_mut(index as usize) else {
             return;
         };
-        let Some(connection) = slot.connection.take_if(|connection| connection.id() == id) else {
+        let Some(mut connection) = slot.connection.take_if(|connection| connection.id() == id)
+        else {
             return;
         };
         self.free.push(index);
         self.count -= 1;
+        if connection.leave_lobby() {
+            self.lobby.leave(connection.peer().ip(), now);
+        }
         self.memory.release(connection.reserved());
         if let Some(reason) = ending.reason() {
             self.reporter.report(now, Some(connection.peer()), &reason);
@@ -472,7 +525,6 @@ impl std::fmt::Debug for NetConfig {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("NetConfig")
             .field("shard", &self.shard)
-            .field("factory", &Arc::as_ptr(&self.factory).cast::<()>())
             .finish_non_exhaustive()
     }
 }

@@ -142,7 +142,7 @@ pub(crate) struct Parts<M> {
     pub(crate) beat: Arc<Beat>,
     pub(crate) router: Router,
     pub(crate) control: Box<dyn ControlPort>,
-    pub(crate) listener: TcpListener,
+    pub(crate) listeners: Vec<TcpListener>,
     pub(crate) clock: Clock,
     pub(crate) busy_poll: Duration,
     pub(crate) reports: Sender<Report>,
@@ -184,8 +184,10 @@ pub(crate) struct Pump<M> {
     commands: CommandSink,
     // Not taken by the control core yet, oldest first.
     proposals: VecDeque<Proposal>,
-    listener: Option<Rc<TcpListener>>,
-    accept_at: Option<Instant>,
+    // By door; none once the stop has begun.
+    listeners: Vec<Rc<TcpListener>>,
+    // The doors without an accept in the ring, and when each gets one.
+    accepts: Vec<(Instant, usize)>,
     // The machine was fed after this round's `RoundEnd`.
     is_behind: bool,
     // A budget of this round was used up.
@@ -219,8 +221,10 @@ impl<M: Machine> Pump<M> {
             now,
             commands: CommandSink::default(),
             proposals: VecDeque::new(),
-            listener: Some(Rc::new(parts.listener)),
-            accept_at: Some(now.instant),
+            accepts: (0..parts.listeners.len())
+                .map(|door| (now.instant, door))
+                .collect(),
+            listeners: parts.listeners.into_iter().map(Rc::new).collect(),
             is_behind: false,
             has_more: true,
             stop: Stop::No,
@@ -261,7 +265,7 @@ impl<M: Machine> Pump<M> {
         self.is_behind = false;
         self.machine.handle(self.now, Input::RoundEnd)?;
         self.carry_out()?;
-        self.serve_listener()?;
+        self.serve_listeners()?;
         self.close_dismissed();
         self.net.serve_touched(self.now.instant, &mut self.ring)?;
         self.tell_ended()?;
@@ -348,8 +352,8 @@ impl<M: Machine> Pump<M> {
                     None => Ok(()),
                 }
             }
-            Completed::Accepted { result } => {
-                self.accepted(result);
+            Completed::Accepted { door, result } => {
+                self.accepted(door, result);
                 Ok(())
             }
             Completed::Event { waker, count } => self.ring.start(Operation::Event { waker, count }),
@@ -362,13 +366,13 @@ impl<M: Machine> Pump<M> {
         }
     }
 
-    fn accepted(&mut self, result: Result<TcpStream, i32>) {
+    fn accepted(&mut self, door: usize, result: Result<TcpStream, i32>) {
         let pause = match result {
             Ok(socket) => {
-                self.net.accepted(socket, self.now);
+                self.net.accepted(socket, door, self.now);
                 Duration::ZERO
             }
-            Err(libc::ECANCELED) if self.listener.is_none() => return,
+            Err(libc::ECANCELED) if self.listeners.is_empty() => return,
             // The client gave up before we came to it.
             Err(libc::ECONNABORTED | libc::EINTR) => Duration::ZERO,
             Err(errno) => {
@@ -380,20 +384,21 @@ impl<M: Machine> Pump<M> {
                 ACCEPT_PAUSE
             }
         };
-        if self.listener.is_some() {
-            self.accept_at = Some(self.now.instant.after(pause));
-        }
+        self.accepts.push((self.now.instant.after(pause), door));
     }
 
-    fn serve_listener(&mut self) -> Result<(), Fatal> {
-        let is_due = self.accept_at.is_some_and(|at| at <= self.now.instant);
-        let Some(listener) = self.listener.as_ref().filter(|_| is_due) else {
-            return Ok(());
-        };
-        self.accept_at = None;
-        self.ring.start(Operation::Accept {
-            listener: Rc::clone(listener),
-        })
+    fn serve_listeners(&mut self) -> Result<(), Fatal> {
+        while let Some(due) = self
+            .accepts
+            .iter()
+            .position(|(at, _)| *at <= self.now.instant)
+        {
+            let (_, door) = self.accepts.swap_remove(due);
+            if let Some(listener) = self.listeners.get(door).cloned() {
+                self.ring.start(Operation::Accept { listener, door })?;
+            }
+        }
+        Ok(())
     }
 
     fn take_mesh(&mut self) -> Result<(), Fatal> {
@@ -440,6 +445,11 @@ impl<M: Machine> Pump<M> {
                     self.net.outcome(connection, outcome, &mut turn);
                     self.route(connection)?;
                 }
+                Some(Letter::Audit(event)) => {
+                    self.commands.note(*event);
+                    // The id matters only for a principal, and none was introduced.
+                    self.take_news(ConnectionId::new(0));
+                }
                 Some(Letter::Leave) => self.stop = Stop::Leave,
             }
         }
@@ -459,8 +469,8 @@ impl<M: Machine> Pump<M> {
     fn begin_stop(&mut self) -> Result<(), Fatal> {
         if self.stop == Stop::No {
             self.stop = Stop::Asked;
-            self.listener = None;
-            self.accept_at = None;
+            self.listeners.clear();
+            self.accepts.clear();
             self.ring.cancel_accepts()?;
         }
         Ok(())
@@ -485,6 +495,7 @@ impl<M: Machine> Pump<M> {
             self.net.feed(connection, &mut turn);
             self.route(connection)?;
         }
+        self.net.open_called(self.now);
         self.net.close_held(self.now.instant);
         while let Some(connection) = self.net.poll_due(self.now.instant) {
             let mut turn = Turn {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use api::SessionFactory;
+use api::audit::AuditEvent;
 use broker::metadata::Image;
 use broker::{ControlPort, CorePort, Router};
 use crossbeam_channel::{Receiver, Sender};
@@ -26,11 +26,11 @@ use crate::clock::Clock;
 use crate::disk::DirectDisk;
 use crate::disk::files::FileThread;
 use crate::guest::{self, Guest, Seat};
-use crate::jobs::JobThread;
 use crate::machine::Limit;
 use crate::mailbox::{Letter, MailSlot, Mailbox, mailbox};
 use crate::mesh::Mesh;
-use crate::net::listener::Listeners;
+use crate::net::jobs::{CORES_PER_PAIR, JobSlot, JobThreads};
+use crate::net::listener::{Door, Listeners};
 use crate::net::{Net, NetConfig};
 use crate::pump::{Machine, Parts, Pump};
 use crate::ring::Ring;
@@ -70,12 +70,10 @@ pub struct CoreConfig<M> {
 pub struct StartConfig<M> {
     /// One per listening socket, in shard order.
     pub cores: Vec<CoreConfig<M>>,
-    /// Bound sockets.
-    pub listeners: Listeners,
+    /// The bound sockets of each listener, and how its connections are treated; at least one.
+    pub listeners: Vec<(Listeners, Door)>,
     /// The locked data directory.
     pub data_dir: PathBuf,
-    /// Makes the sessions of new connections.
-    pub factory: SessionFactory,
     /// Metadata known now; the router starts from it.
     pub image: Arc<Image>,
     /// How long a core polls before it parks; zero parks at once.
@@ -139,7 +137,7 @@ pub struct Running {
     slots: Vec<MailSlot>,
     threads: Vec<JoinHandle<()>>,
     /// Of the file helper and of whoever does jobs.
-    helpers: [JoinHandle<()>; 2],
+    helpers: Vec<JoinHandle<()>>,
     watcher: Watcher,
     reports: Receiver<Report>,
     meters: Vec<CoreMeters>,
@@ -147,7 +145,7 @@ pub struct Running {
 }
 
 impl Running {
-    /// The address clients connect to.
+    /// The address of the first listener.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
@@ -160,6 +158,16 @@ impl Running {
             .iter()
             .map(|slot| Arc::new(slot.clone()) as Arc<dyn CorePort>)
             .collect()
+    }
+
+    /// How any thread hands events to the audit log.
+    pub fn auditor(&self) -> impl Fn(AuditEvent) + Send + use<> {
+        let slot = self.slots.first().cloned();
+        move |event| {
+            if let Some(slot) = &slot {
+                slot.send(Letter::Audit(Box::new(event)));
+            }
+        }
     }
 
     /// What the cores tell main.
@@ -225,13 +233,13 @@ impl Running {
 struct Shared {
     shards: u16,
     data_dir: Arc<PathBuf>,
-    factory: SessionFactory,
+    doors: Vec<Door>,
     image: Arc<Image>,
     clock: Clock,
     busy_poll: Duration,
     request_bytes_max: usize,
     helper: FileThread,
-    jobs: JobThread,
+    jobs: Vec<JobThreads>,
     on_fatal: FatalFn,
     ready: Sender<Result<Born, StartError>>,
     reports: Sender<Report>,
@@ -244,7 +252,7 @@ type Born = (ShardId, CoreMeters);
 struct Own<M> {
     shard: ShardId,
     config: CoreConfig<M>,
-    listener: TcpListener,
+    listeners: Vec<TcpListener>,
     mesh: Mesh,
     seat: Seat,
     waker: Arc<Waker>,
@@ -260,26 +268,26 @@ struct Own<M> {
 /// A core could not be born; the others were ended.
 pub fn start<M: Machine + 'static>(config: StartConfig<M>) -> Result<Running, StartError> {
     let cores = config.cores.len();
-    let address = config.listeners.address();
-    let sockets = config.listeners.into_sockets();
-    let shards = u16::try_from(cores)
-        .ok()
-        .filter(|count| *count > 0 && cores == sockets.len());
-    let Some(shards) = shards else {
-        return Err(StartError::Cores {
-            cores,
-            sockets: sockets.len(),
-        });
+    let (listeners, doors): (Vec<_>, _) = config.listeners.into_iter().unzip();
+    let address = listeners.first().map(Listeners::address);
+    let sockets = deal(listeners, cores)?;
+    let (Some(address), Ok(shards)) = (address, u16::try_from(cores)) else {
+        return Err(StartError::Cores { cores, sockets: 0 });
     };
     let (helper, files) =
         FileThread::start(config.data_dir.clone()).map_err(|source| StartError::System {
             what: "file helper thread",
             source,
         })?;
-    let (jobs, worker) = JobThread::start().map_err(|source| StartError::System {
-        what: "thread for jobs",
-        source,
-    })?;
+    let pairs = (0..cores.div_ceil(CORES_PER_PAIR)).map(|_| JobThreads::start());
+    let (jobs, mut helpers): (_, Vec<_>) =
+        pairs
+            .collect::<Result<_, _>>()
+            .map_err(|source| StartError::System {
+                what: "thread for jobs",
+                source,
+            })?;
+    helpers.push(files);
     let clock = Clock::new();
     let (owns, guest) = furnish(config.cores, sockets, clock)?;
     let watched = |own: &Own<M>| (Arc::clone(&own.beat), Arc::clone(&own.meters.pump));
@@ -296,7 +304,7 @@ pub fn start<M: Machine + 'static>(config: StartConfig<M>) -> Result<Running, St
     let shared = Shared {
         shards,
         data_dir: Arc::new(config.data_dir),
-        factory: config.factory,
+        doors,
         image: config.image,
         clock,
         busy_poll: effective_busy_poll(config.busy_poll, cores),
@@ -312,7 +320,7 @@ pub fn start<M: Machine + 'static>(config: StartConfig<M>) -> Result<Running, St
         address,
         slots,
         threads: Vec::new(),
-        helpers: [files, worker],
+        helpers,
         watcher,
         reports: reported,
         meters: Vec::new(),
@@ -330,10 +338,26 @@ pub fn start<M: Machine + 'static>(config: StartConfig<M>) -> Result<Running, St
     }
 }
 
-/// Gives every core its socket, its end of the mesh, its mailbox and its seat for the guest.
+/// The sockets by core, each core's in the order of the listeners.
+fn deal(listeners: Vec<Listeners>, cores: usize) -> Result<Vec<Vec<TcpListener>>, StartError> {
+    let mut dealt: Vec<_> = (0..cores).map(|_| Vec::new()).collect();
+    for sockets in listeners.into_iter().map(Listeners::into_sockets) {
+        if sockets.len() != cores {
+            let sockets = sockets.len();
+            return Err(StartError::Cores { cores, sockets });
+        }
+        dealt
+            .iter_mut()
+            .zip(sockets)
+            .for_each(|(own, socket)| own.push(socket));
+    }
+    Ok(dealt)
+}
+
+/// Gives every core its sockets, its end of the mesh, its mailbox and its seat for the guest.
 fn furnish<M>(
     cores: Vec<CoreConfig<M>>,
-    sockets: Vec<TcpListener>,
+    sockets: Vec<Vec<TcpListener>>,
     clock: Clock,
 ) -> Result<(Vec<Own<M>>, Guest), StartError> {
     let missing = |source| StartError::System {
@@ -351,12 +375,12 @@ fn furnish<M>(
     let furnished =
         (0_u16..)
             .zip(all)
-            .map(|(index, (((config, listener), (mesh, seat)), waker))| {
+            .map(|(index, (((config, listeners), (mesh, seat)), waker))| {
                 let (slot, mailbox) = mailbox(Arc::clone(&waker));
                 Own {
                     shard: ShardId::new(index),
                     config,
-                    listener,
+                    listeners,
                     mesh,
                     seat,
                     waker,
@@ -458,13 +482,16 @@ fn give_birth<M: Machine>(
     let machine = (own.config.birth)(birth)?;
     let mut meters = own.meters;
     machine.show_meters(&mut meters);
+    let jobs = shared
+        .jobs
+        .get(usize::from(own.shard.get()) / CORES_PER_PAIR);
     let net = Net::new(NetConfig {
         shard: own.shard,
         shards: shared.shards,
-        factory: shared.factory,
+        doors: shared.doors,
         memory_bytes: shared.request_bytes_max,
         descriptors_max: Limit::of_open_files(shared.shards).for_connections(),
-        jobs: shared.jobs.for_core(own.slot.clone()),
+        jobs: jobs.map_or_else(JobSlot::default, |jobs| jobs.for_core(own.slot.clone())),
         meters: meters.clone(),
         till: machine.till(),
         authorizer: machine.guard().map(|guard| guard as _),
@@ -481,7 +508,7 @@ fn give_birth<M: Machine>(
         beat: own.beat,
         router: Router::new(own.shard, shared.shards, shared.image),
         control: own.config.control,
-        listener: own.listener,
+        listeners: own.listeners,
         clock: shared.clock,
         busy_poll: shared.busy_poll,
         reports: shared.reports,

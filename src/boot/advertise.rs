@@ -58,13 +58,22 @@ pub(super) fn advertised(configured: Option<&Endpoint>, bound: SocketAddr) -> Ad
     }
 }
 
+/// The address that a listener on every interface advertises; `None` if the machine has only loopback.
+pub(crate) fn outer_address() -> Option<IpAddr> {
+    let (found, _) = find(Ipv6Addr::UNSPECIFIED.into(), &routes(), source_towards);
+    Some(found).filter(|found| !found.is_loopback())
+}
+
+fn routes() -> String {
+    read_to_string("/proc/net/route").unwrap_or_default()
+}
+
 fn host_of(bound: SocketAddr) -> (String, &'static str) {
     let ip = bound.ip().to_canonical();
     if !ip.is_unspecified() {
         return (ip.to_string(), "it is the address of the listener");
     }
-    let routes = read_to_string("/proc/net/route").unwrap_or_default();
-    let (found, why) = find(bound.ip(), &routes, source_towards);
+    let (found, why) = find(bound.ip(), &routes(), source_towards);
     tracing::info!(
         advertised = %found,
         why,

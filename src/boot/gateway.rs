@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
-use api::operator::{Finding, ReportForm, Setting};
+use api::operator::{Finding, Protection, ReportForm, Setting};
 use api::{Event, Operator};
 use gateway::health::Limits;
 use gateway::{Gateway, GatewayConfig, Guest, Label};
@@ -21,6 +21,8 @@ use rapidmq_perf::scale::{self, Step};
 use serde_json::json;
 use shards::ListenError;
 
+use super::certificates::reload::Reloads;
+use super::listeners::Listener;
 use super::{BootError, ServeConfig, stall_limits};
 use crate::logging;
 
@@ -49,7 +51,7 @@ pub(crate) struct HttpConfig {
     /// Bytes per second that one search may read; 0 without a bound.
     pub(crate) search_rate: u64,
     /// Looks at the machine, for a data directory.
-    pub(crate) diagnose: fn(&Path) -> Vec<Finding>,
+    pub(crate) diagnose: fn(&Path, Option<&tls::Certificate>) -> Vec<Finding>,
     /// Folder of secrets that sinks of alerts name.
     pub(crate) secrets: Option<PathBuf>,
     /// Every key that the broker was started with.
@@ -58,10 +60,13 @@ pub(crate) struct HttpConfig {
 
 /// What only the process knows.
 struct Process {
+    listeners: Vec<Listener>,
+    tls: Option<Arc<tls::Acceptor>>,
+    reloads: Reloads,
     settings: Vec<Setting>,
     secrets: Option<PathBuf>,
     data_dir: PathBuf,
-    diagnose: fn(&Path) -> Vec<Finding>,
+    diagnose: fn(&Path, Option<&tls::Certificate>) -> Vec<Finding>,
 }
 
 /// Name of the file in the data directory that has rules and sinks of alerts.
@@ -99,7 +104,8 @@ impl Operator for Process {
     }
 
     fn diagnose(&self) -> Vec<Finding> {
-        (self.diagnose)(&self.data_dir)
+        let certificate = self.tls.as_ref().map(|tls| tls.certificate());
+        (self.diagnose)(&self.data_dir, certificate.as_ref())
     }
 
     fn settings(&self) -> Vec<Setting> {
@@ -107,6 +113,10 @@ impl Operator for Process {
     }
 
     fn measure(&self, address: &str, arguments: &[String]) -> io::Result<Child> {
+        if self.listeners.first().is_some_and(Listener::has_handshake) {
+            let why = "the Kafka listener requires TLS or a login";
+            return Err(io::Error::new(io::ErrorKind::Unsupported, why));
+        }
         let own = std::process::id().to_string();
         Command::new(std::env::current_exe()?)
             .args([
@@ -132,6 +142,15 @@ impl Operator for Process {
             }
             ReportForm::Csv => scale::csv(&steps),
             ReportForm::Page => scale::page(&steps, price),
+        }
+    }
+
+    fn protection(&self) -> Protection {
+        let expiry = self.tls.as_ref().map(|tls| tls.certificate().not_after);
+        Protection {
+            insecure_listeners: self.listeners.iter().filter_map(Listener::lack).count(),
+            certificate_expiry_s: expiry.unwrap_or_default().as_secs(),
+            has_reload_failed: self.reloads.has_failed(),
         }
     }
 
@@ -206,6 +225,9 @@ fn told(config: &ServeConfig, http: &HttpConfig, listener: TcpListener) -> Gatew
         traces_to: http.traces_to.clone(),
         search_rate: http.search_rate,
         operator: Arc::new(Process {
+            listeners: config.listeners.clone(),
+            tls: config.tls.clone(),
+            reloads: config.reloads.clone(),
             settings: http.settings.clone(),
             secrets: http.secrets.clone(),
             data_dir: config.data_dir.clone(),

@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
+use super::listeners::Bound;
+
 /// The file that was asked for cannot be had.
 #[derive(Debug, thiserror::Error)]
 #[error("ready file {}: {source}", .path.display())]
@@ -69,10 +71,16 @@ impl ReadyFile {
         &mut self,
         kafka: SocketAddr,
         http: Option<SocketAddr>,
+        listeners: &[Bound],
     ) -> Result<(), ReadyError> {
         let mut text = json!({ "kafka": kafka.to_string(), "pid": std::process::id() });
         if let (Some(text), Some(http)) = (text.as_object_mut(), http) {
             text.insert("http".to_owned(), json!(http.to_string()));
+        }
+        if listeners.len() > 1 {
+            for Bound { listener, .. } in listeners {
+                text["listeners"][&listener.name] = json!(listener.address.to_string());
+            }
         }
         let written = self.file.write_all(format!("{text}\n").as_bytes());
         let published = written

@@ -19,6 +19,8 @@ use signal_hook::consts::{
 use signal_hook::flag;
 use signal_hook::iterator::Signals;
 
+use super::certificates::reload::Reloads;
+
 /// Exit code after an impatient second signal: the stop was not orderly.
 const IMPATIENT: i32 = 1;
 
@@ -29,12 +31,12 @@ const STOPS: [(i32, &str); 3] = [
     (SIGXCPU, "SIGXCPU"),
 ];
 
-/// Signals that change nothing, and what to say to whoever expects something of them. SIGPIPE is ignored from the start.
+/// Signals that do not stop the broker, and what to say to whoever expects something of them. SIGPIPE is ignored from the start.
 const OTHERS: [(i32, &str, &str); 9] = [
     (
         SIGHUP,
         "SIGHUP",
-        "the broker goes on; nothing is read again, a changed configuration needs a restart",
+        "the broker goes on; it reloads its certificates, if any; other changes need a restart",
     ),
     (
         SIGQUIT,
@@ -67,7 +69,7 @@ impl StopSignals {
     ///
     /// # Errors
     /// The system refuses, or has no thread for it.
-    pub(super) fn catch() -> io::Result<Self> {
+    pub(super) fn catch(reloads: Reloads) -> io::Result<Self> {
         let is_stopping = Arc::new(AtomicBool::new(false));
         for (signal, _) in STOPS {
             flag::register_conditional_shutdown(signal, IMPATIENT, Arc::clone(&is_stopping))?;
@@ -77,7 +79,7 @@ impl StopSignals {
         let (ask, asked) = crossbeam_channel::unbounded();
         std::thread::Builder::new()
             .name("rapidmq-signals".to_owned())
-            .spawn(move || listen(signals, &is_stopping, &ask))?;
+            .spawn(move || listen(signals, &is_stopping, &ask, &reloads))?;
         Ok(Self { asked })
     }
 
@@ -93,7 +95,7 @@ impl StopSignals {
     }
 }
 
-fn listen(mut signals: Signals, is_stopping: &AtomicBool, ask: &Sender<()>) {
+fn listen(mut signals: Signals, is_stopping: &AtomicBool, ask: &Sender<()>, reloads: &Reloads) {
     for signal in signals.forever() {
         if let Some((_, name)) = STOPS.iter().find(|(stop, _)| *stop == signal) {
             is_stopping.store(true, Ordering::SeqCst);
@@ -105,6 +107,9 @@ fn listen(mut signals: Signals, is_stopping: &AtomicBool, ask: &Sender<()>) {
             ask.send(()).ok();
         } else if let Some((_, name, what)) = OTHERS.iter().find(|(other, ..)| *other == signal) {
             tracing::info!(signal = name, "{what}");
+            if signal == SIGHUP {
+                reloads.request();
+            }
         }
     }
 }

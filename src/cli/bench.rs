@@ -7,6 +7,7 @@
 //! Source: performance.md section 5, features.md CM1, CM25.
 
 mod scale;
+mod secured;
 
 use std::path::PathBuf;
 
@@ -18,7 +19,7 @@ use rapidmq_perf::load::{Codec, Load};
 use rapidmq_perf::ramp;
 use rapidmq_perf::report::RunReport;
 use rapidmq_perf::schedule::Spacing;
-use rapidmq_perf::setup::{Control, resolve};
+use rapidmq_perf::setup::Control;
 
 use super::Remote;
 use super::failure::{Failure, Kind};
@@ -246,8 +247,7 @@ fn consuming(args: &Consume) -> Result<Load, Failure> {
         return Err(Failure::new(Kind::Usage, "there is nothing to consume")
             .fix("name a topic with --topic; fill one with `rapidmq bench produce --topic T`"));
     };
-    let address = resolve(&args.common.remote.open_bootstrap()?).map_err(failure)?;
-    let partitions = Control::open(address)
+    let partitions = Control::open(target(&args.common)?.bootstrap())
         .and_then(|mut control| control.partitions(topic))
         .map_err(failure)?;
     if partitions == 0 {
@@ -301,12 +301,7 @@ fn milliseconds(text: &str) -> Result<u64, Failure> {
 }
 
 fn target(common: &Common) -> Result<Target, Failure> {
-    Ok(Target {
-        name: "rapidmq".to_owned(),
-        address: common.remote.open_bootstrap()?,
-        pid: common.pid,
-        directory: None,
-    })
+    common.remote.target(common.pid)
 }
 
 fn single(load: &Load, common: &Common) -> Result<(), Failure> {
@@ -411,13 +406,11 @@ fn remove(load: &Load, common: &Common) -> Result<(), Failure> {
     if common.topic.is_some() {
         return Ok(());
     }
-    drop_topic(&common.remote.open_bootstrap()?, &load.topic)
+    drop_topic(&target(common)?, &load.topic)
 }
 
-fn drop_topic(address: &str, topic: &str) -> Result<(), Failure> {
-    let removed = resolve(address)
-        .and_then(Control::open)
-        .and_then(|mut control| control.remove(topic));
+fn drop_topic(target: &Target, topic: &str) -> Result<(), Failure> {
+    let removed = Control::open(target.bootstrap()).and_then(|mut control| control.remove(topic));
     match removed {
         // It may not have come to be: the run's own error says why.
         Ok(()) | Err(BenchError::Refused { .. }) => Ok(()),
@@ -452,8 +445,12 @@ fn judge(report: &RunReport) -> Result<(), Failure> {
 fn failure(error: BenchError) -> Failure {
     match error {
         BenchError::Usage(what) => Failure::new(Kind::Usage, what),
+        BenchError::Dial(error) => match error.downcast() {
+            Ok(failure) => *failure,
+            Err(error) => Failure::new(Kind::Failed, error.to_string()),
+        },
         BenchError::Network { .. } => Failure::new(Kind::Unavailable, error.to_string())
-            .fix("check that the broker runs and that --bootstrap names its Kafka port"),
+            .fix("check that the broker runs and that --bootstrap names its Kafka port; a secured one needs --authority and a login"),
         BenchError::Garbage(_)
         | BenchError::Refused { .. }
         | BenchError::Local { .. }

@@ -64,7 +64,7 @@ impl std::fmt::Debug for Login {
 }
 
 /// What bytes go through.
-enum Stream {
+pub(crate) enum Stream {
     Plain(TcpStream),
     Tls(Box<tls::StreamOwned<tls::ClientConnection, TcpStream>>),
 }
@@ -131,6 +131,11 @@ impl Connection {
             connection.log_in(login)?;
         }
         Ok(connection)
+    }
+
+    /// The connection for requests that the caller frames itself.
+    pub(crate) fn into_stream(self) -> Stream {
+        self.stream
     }
 
     fn negotiate(&mut self) -> Result<(), Failure> {
@@ -286,6 +291,10 @@ impl Connection {
     fn lost(&self, error: &io::Error) -> Failure {
         let failure = Failure::from(io::Error::from(error.kind()));
         let what = format!("the connection to {} failed: {error}", self.address);
+        if tls::is_certificate_refused(error) {
+            return Failure::new(Kind::Denied, what)
+                .fix("show a valid client certificate with --identity FILE; the broker's log says why it refused");
+        }
         Failure::new(failure.kind(), what)
             .fix("check that the broker runs: rapidmq doctor; its log says why it closed. One that wants a login takes --as NAME and --password-file FILE")
     }
@@ -353,7 +362,10 @@ fn encrypted(
     stream.conn.complete_io(&mut stream.sock).map_err(|error| {
         Failure::new(Kind::Unavailable, format!("no TLS with {address}"))
             .why(error.to_string())
-            .fix("check that --authority signed the broker's certificate, that it names this host, and that the broker speaks TLS")
+            .fix(match error.kind() {
+                io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => "this listener does not seem to speak TLS: leave --authority out, or name another port",
+                _ => "check that --authority signed the broker's certificate, and that the certificate names this host",
+            })
     })?;
     Ok(Stream::Tls(Box::new(stream)))
 }

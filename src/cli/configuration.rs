@@ -56,9 +56,10 @@ pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
             let mut settings = Settings::defaults();
             settings.read_file(file)?;
             serve::check(&settings)?;
-            let set = KEYS
-                .iter()
-                .filter(|key| settings.origin(key.name) == Origin::File);
+            let set = settings
+                .shown()
+                .into_iter()
+                .filter(|key| settings.origin(&key.name) == Origin::File);
             output::line(&format!(
                 "{} is right; keys that it sets: {}",
                 file.display(),

@@ -14,11 +14,12 @@ use clap::Args;
 use hdrhistogram::Histogram;
 use serde_json::json;
 use shards::Limit;
+use tls::Certificate;
 
-use super::clock;
 use super::failure::{Failure, Kind};
 use super::output::{self, Format, Listing};
 use super::remedy;
+use super::{certs, clock};
 
 /// Durable 4 KiB writes measured.
 const WRITES: usize = 200;
@@ -26,11 +27,17 @@ const WRITES: usize = 200;
 /// Longest write that is told apart, us.
 const WRITE_US_MAX: u64 = 60_000_000;
 
+/// A certificate with fewer days left should have been renewed.
+const DAYS_LEFT_MIN: u64 = 14;
+
 #[derive(Debug, Args)]
 pub(crate) struct Doctor {
     /// Directory that would hold the data.
     #[arg(default_value = ".")]
     data_dir: PathBuf,
+    /// Also check a certificate: a PEM file, or a folder with broker.pem.
+    #[arg(long, value_name = "PATH")]
+    tls: Option<PathBuf>,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Table)]
     output: Format,
@@ -65,7 +72,8 @@ struct Finding {
 /// # Errors
 /// Something prevents the broker from running.
 pub(crate) fn run(args: &Doctor) -> Result<(), Failure> {
-    let findings = look(&args.data_dir);
+    let certificate = args.tls.as_deref().map(certs::read).transpose()?;
+    let findings = look(&args.data_dir, certificate.as_ref());
     let rows = findings
         .iter()
         .map(|finding| {
@@ -96,21 +104,59 @@ pub(crate) fn run(args: &Doctor) -> Result<(), Failure> {
     }
 }
 
-fn look(dir: &Path) -> Vec<Finding> {
+fn look(dir: &Path, certificate: Option<&Certificate>) -> Vec<Finding> {
     let mut findings = vec![kernel(), io_uring(), memlock(), open_files()];
     findings.extend(data_directory(dir));
+    findings.extend(
+        certificate
+            .into_iter()
+            .flat_map(|one| [expiry(one), key_type(one)]),
+    );
     findings
 }
 
 /// The same for whoever looks over HTTP.
-pub(crate) fn findings(dir: &Path) -> Vec<operator::Finding> {
-    let findings = look(dir).into_iter().map(|finding| operator::Finding {
-        check: finding.what,
-        verdict: finding.verdict.name(),
-        found: finding.found,
-        fix: finding.fix,
-    });
+pub(crate) fn findings(dir: &Path, certificate: Option<&Certificate>) -> Vec<operator::Finding> {
+    let findings = look(dir, certificate)
+        .into_iter()
+        .map(|finding| operator::Finding {
+            check: finding.what,
+            verdict: finding.verdict.name(),
+            found: finding.found,
+            fix: finding.fix,
+        });
     findings.collect()
+}
+
+fn expiry(certificate: &Certificate) -> Finding {
+    let now = clock::since_epoch();
+    let (verdict, found) = match certificate.days_left(now) {
+        _ if now > certificate.not_after => (Verdict::Blocking, "expired".to_owned()),
+        days @ ..DAYS_LEFT_MIN => (Verdict::Warning, format!("only {days} days left")),
+        days => (Verdict::Ok, format!("{days} days left")),
+    };
+    let fix = "renew the certificate; a running broker takes the new file within 10 s".to_owned();
+    Finding {
+        what: "certificate",
+        verdict,
+        found,
+        fix,
+    }
+}
+
+fn key_type(certificate: &Certificate) -> Finding {
+    let (verdict, found) = match certificate.is_rsa {
+        true => (Verdict::Warning, "RSA"),
+        false => (Verdict::Ok, "elliptic curve"),
+    };
+    let fix =
+        "use an ECDSA P-256 key: RSA makes every handshake several times as expensive".to_owned();
+    Finding {
+        what: "certificate key",
+        verdict,
+        found: found.to_owned(),
+        fix,
+    }
 }
 
 fn read_trimmed(path: &str) -> Option<String> {

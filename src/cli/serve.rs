@@ -8,6 +8,7 @@
 mod access;
 mod encryption;
 mod http;
+mod listeners;
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
@@ -18,9 +19,10 @@ use clap::Args;
 use model::ids::BrokerId;
 
 use super::failure::{Failure, Kind};
-use super::output;
 use super::start_failure;
 use super::welcome::Welcome;
+use super::{certs, output};
+use crate::boot::listeners::Listener;
 use crate::boot::{self, ServeConfig, Serving};
 use crate::config::{Endpoint, Origin, Settings};
 use crate::logging;
@@ -52,6 +54,9 @@ struct BrokerFlags {
     /// Address that clients are told to connect to.
     #[arg(long, value_name = "HOST:PORT")]
     kafka_advertise: Option<String>,
+    /// Speak TLS with broker.pem in this folder, as `rapidmq certs dev` writes it.
+    #[arg(long, value_name = "DIR", conflicts_with = "tls_certificate")]
+    tls: Option<String>,
     /// Speak TLS on the Kafka listener, with this certificate and its private key (PEM).
     #[arg(long, value_name = "FILE")]
     tls_certificate: Option<String>,
@@ -61,7 +66,7 @@ struct BrokerFlags {
     /// Address and port for health checks, metrics and the broker's page; off for none.
     #[arg(long, value_name = "HOST:PORT")]
     http_listen: Option<String>,
-    /// Answer HTTP from other machines although there are no logins.
+    /// Serve other machines without TLS or without logins, over Kafka's protocol and HTTP.
     #[arg(long)]
     insecure: bool,
     /// Data cores.
@@ -80,10 +85,16 @@ struct BrokerFlags {
 
 impl BrokerFlags {
     fn apply(&self, settings: &mut Settings) -> Result<(), Failure> {
+        let in_folder = self
+            .tls
+            .as_ref()
+            .map(|dir| format!("{dir}/{}", certs::BROKER));
         let named = [
             ("data-dir", &self.data_dir),
             ("kafka-listen", &self.kafka_listen),
             ("kafka-advertise", &self.kafka_advertise),
+            ("insecure", &self.insecure.then(|| "true".to_owned())),
+            ("tls.certificate", &in_folder),
             ("tls.certificate", &self.tls_certificate),
             ("login", &self.login.then(|| "true".to_owned())),
             ("http-listen", &self.http_listen),
@@ -156,7 +167,6 @@ pub(crate) fn dev(args: &Dev) -> Result<(), Failure> {
             None => &config.data_dir,
         },
         is_temporary: temporary.is_some(),
-        has_tls: config.tls.is_some(),
         password: password.as_deref(),
     };
     if logging::is_on_terminal() {
@@ -181,6 +191,12 @@ fn run(
     for remark in settings.remarks() {
         tracing::warn!("{remark}");
     }
+    let access = &config.broker.access;
+    if access.is_enforced && !config.login && access.super_users.is_empty() {
+        tracing::warn!(
+            "client certificates have only the rights that were granted to their users; super-users names an administrator"
+        );
+    }
     boot::serve(config, greet).map_err(|error| start_failure::of(&error, &config.data_dir))
 }
 
@@ -189,14 +205,11 @@ fn run(
 /// # Errors
 /// An address that does not resolve or means nothing to clients.
 fn serve_config(settings: &Settings) -> Result<ServeConfig, Failure> {
-    let (kafka_listen, kafka_advertise) = addresses(settings)?;
+    let listeners = listeners::config(settings)?;
     let bytes = |name| usize::try_from(settings.number(name)).unwrap_or(usize::MAX);
     Ok(ServeConfig {
         data_dir: data_dir(settings)?,
-        kafka_listen,
-        kafka_advertise,
-        tls: encryption::config(settings)?,
-        login: settings.is_on("login"),
+        login: listeners.iter().any(|one| one.login.has_sasl()),
         http: http::config(settings)?,
         audit_key: settings.optional("audit.key").map(PathBuf::from),
         rack: settings.optional("rack").map(str::to_owned),
@@ -204,7 +217,7 @@ fn serve_config(settings: &Settings) -> Result<ServeConfig, Failure> {
         pin_cores: settings.is_on("pin-cores"),
         ready_file: settings.optional("ready-file").map(PathBuf::from),
         busy_poll: Duration::from_millis(settings.number("busy-poll")),
-        broker: broker_config(settings),
+        broker: broker_config(settings, &listeners),
         journal_bytes: settings.number("storage.journal-size") / 4096 * 4096,
         // `auto` is no number.
         tail_bytes_max: Some(bytes("storage.tail-memory")).filter(|bytes| *bytes > 0),
@@ -212,14 +225,15 @@ fn serve_config(settings: &Settings) -> Result<ServeConfig, Failure> {
         stall_fence: Duration::from_millis(settings.number("storage.stall-fence")),
         ballast_bytes_max: settings.number("storage.ballast"),
         request_bytes_max: bytes("network.request-memory"),
-        ..ServeConfig::default()
+        listeners,
+        ..encryption::config(settings)?
     })
 }
 
-fn broker_config(settings: &Settings) -> BrokerConfig {
+fn broker_config(settings: &Settings, listeners: &[Listener]) -> BrokerConfig {
     BrokerConfig {
         broker: BrokerId::new(settings.small("broker-id")),
-        access: access::policy(settings),
+        access: access::policy(settings, listeners),
         audit: access::audit(settings),
         partitions_default: settings.small("topic.num-partitions"),
         replication_factor_default: u16::try_from(settings.number("topic.replication-factor"))
@@ -249,11 +263,14 @@ fn data_dir(settings: &Settings) -> Result<PathBuf, Failure> {
 }
 
 /// Where to listen, and what clients are told if that is not the address.
-fn addresses(settings: &Settings) -> Result<(SocketAddr, Option<Endpoint>), Failure> {
-    let listen = endpoint(settings, "kafka-listen")?;
+fn addresses(
+    settings: &Settings,
+    [listen, advertise]: [&str; 2],
+) -> Result<(SocketAddr, Option<Endpoint>), Failure> {
+    let listen = endpoint(settings, listen)?;
     let resolved = resolve(&listen)?;
-    if settings.optional("kafka-advertise").is_some() {
-        return Ok((resolved, Some(endpoint(settings, "kafka-advertise")?)));
+    if settings.optional(advertise).is_some() {
+        return Ok((resolved, Some(endpoint(settings, advertise)?)));
     }
     if listen.host.is_empty() || resolved.ip().is_unspecified() {
         return Ok((resolved, None));

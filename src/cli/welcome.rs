@@ -12,6 +12,7 @@ use std::path::Path;
 use shards::disk::ballast::is_in_memory;
 
 use crate::boot::Serving;
+use crate::boot::listeners::{Bound, Listener, Login};
 
 /// What a client verb connects to if nobody says where.
 const USUAL: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9092);
@@ -21,8 +22,6 @@ pub(super) struct Welcome<'a> {
     pub(super) data: &'a Path,
     /// Whether they go with the process.
     pub(super) is_temporary: bool,
-    /// Whether Kafka clients are to speak TLS.
-    pub(super) has_tls: bool,
     /// The file with the first user's password, if clients must log in.
     pub(super) password: Option<&'a Path>,
 }
@@ -40,7 +39,7 @@ impl Welcome<'_> {
         let at = match own == USUAL {
             true => String::new(),
             false => format!(" -b {own}"),
-        } + &self.credentials();
+        } + &self.credentials(&serving.listeners[0].listener);
         let lines = [
             format!(
                 "RapidMQ {} serves Kafka clients until Ctrl-C",
@@ -52,7 +51,7 @@ impl Welcome<'_> {
             format!("in a browser {http}"),
             format!("data         {}{}", self.data.display(), self.fate()),
             format!("durability   {}", self.durability()),
-            format!("security     {}", self.security(*kafka)),
+            format!("security     {}", security(&serving.listeners)),
             "try in a second terminal:".to_owned(),
             format!("  {} produce hello 'it works'{at}", program()),
             format!("  {} consume hello -o start -n 1{at}", program()),
@@ -61,27 +60,17 @@ impl Welcome<'_> {
     }
 
     /// Flags without which a client verb is not let in.
-    fn credentials(&self) -> String {
-        let authority = if self.has_tls {
-            " --authority FILE"
-        } else {
-            ""
+    fn credentials(&self, listener: &Listener) -> String {
+        let files = match (listener.has_tls, listener.login.has_certificate()) {
+            (true, true) => " --authority FILE --identity FILE",
+            (true, false) => " --authority FILE",
+            (false, _) => "",
         };
-        let login = self.password.map_or_else(String::new, |password| {
+        let password = self.password.filter(|_| listener.login.has_sasl());
+        let login = password.map_or_else(String::new, |password| {
             format!(" --as admin --password-file '{}'", password.display())
         });
-        format!("{authority}{login}")
-    }
-
-    fn security(&self, kafka: SocketAddr) -> &'static str {
-        let is_local = kafka.ip().to_canonical().is_loopback();
-        match (self.has_tls, self.password) {
-            (true, Some(_)) => "TLS and logins; whoever is in may do everything",
-            (true, None) => "TLS, no logins; whoever reaches the port may do everything",
-            (false, Some(_)) => "logins, no TLS: records can be read on their way",
-            (false, None) if is_local => "no TLS, no logins; only this machine can connect",
-            (false, None) => "none: no TLS, no logins; whoever reaches the port may do everything",
-        }
+        format!("{files}{login}")
     }
 
     fn fate(&self) -> &'static str {
@@ -98,6 +87,21 @@ impl Welcome<'_> {
             Ok(false) | Err(_) => "a record is on the disk before it is acknowledged",
         }
     }
+}
+
+/// The protection of the first listener, unless some listener is open to strangers.
+fn security(listeners: &[Bound]) -> String {
+    if let Some(lack) = listeners.iter().find_map(|bound| bound.listener.lack()) {
+        return format!("INSECURE: {lack}, and other machines can connect");
+    }
+    let first = &listeners[0].listener;
+    let text = match (first.has_tls, first.login) {
+        (true, Login::None) => "TLS, no logins; only this machine can connect",
+        (true, _) => "TLS and logins",
+        (false, Login::None) => "no TLS, no logins; only this machine can connect",
+        (false, _) => "logins, no TLS; only this machine can connect",
+    };
+    text.to_owned()
 }
 
 /// Where a client on this machine connects to.

@@ -27,7 +27,9 @@ impl Endpoint {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let plain = without_protocol(text)?;
         if plain.contains(',') {
-            return Err("there is one Kafka listener, so give one HOST:PORT".to_owned());
+            return Err(
+                "this key is for one Kafka listener; listener.NAME.address adds others".to_owned(),
+            );
         }
         let (host, port) = match plain.rsplit_once(':') {
             // The last colon of `[::1]` is not that of a port.
@@ -94,7 +96,7 @@ fn without_protocol(text: &str) -> Result<&str, String> {
         None => Ok(text),
         Some((protocol, rest)) if protocol.eq_ignore_ascii_case("PLAINTEXT") => Ok(rest),
         Some((protocol, _)) => Err(format!(
-            "the listener speaks PLAINTEXT, not {protocol}: {EXAMPLE}"
+            "{protocol}:// has no effect here, because --tls and --login choose the protocol: {EXAMPLE}"
         )),
     }
 }

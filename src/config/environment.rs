@@ -30,6 +30,8 @@ const OTHERS: &[&str] = &[
 pub(super) enum Owner {
     /// A key's.
     Key(&'static Key),
+    /// That of this key of a named listener.
+    Listener(String),
     /// Another part of this program, or not under our prefix at all.
     Else,
     /// Kubernetes or docker set it, because there is a service whose name begins like ours.
@@ -59,6 +61,9 @@ pub(super) fn owner(variable: &OsStr, value: &OsStr) -> Owner {
         .to_ascii_lowercase()
         .replace("__", ".")
         .replace('_', "-");
+    if keys::of_listener(&name).is_some() {
+        return Owner::Listener(name);
+    }
     let Some((key, distance)) = keys::nearest(&name) else {
         return Owner::Else;
     };

@@ -26,6 +26,20 @@ pub(crate) struct Key {
 const GIB: u64 = 1 << 30;
 const YEAR_MS: u64 = 366 * 86_400_000;
 
+/// Keys of Kafka whose values do not translate one to one, and the keys that replace them.
+const REPLACED: [(&str, &str); 4] = [
+    ("listeners", "kafka-listen or listener.NAME.address"),
+    (
+        "listener.security.protocol.map",
+        "listener.NAME.tls and listener.NAME.login",
+    ),
+    (
+        "ssl.client.auth",
+        "tls.client-authority and listener.NAME.login",
+    ),
+    ("ssl.enabled.protocols", "tls.min-version"),
+];
+
 /// Every key.
 pub(crate) const KEYS: &[Key] = &[
     key(
@@ -58,6 +72,41 @@ pub(crate) const KEYS: &[Key] = &[
          is every interface. Without a port, or with port 0, it has the listener's.",
     ),
     key(
+        "listener.NAME.address",
+        ValueKind::Address,
+        "",
+        None,
+        "Address and port of one of up to eight Kafka listeners. With named listeners, kafka-listen counts only if it is set.",
+    ),
+    key(
+        "listener.NAME.advertise",
+        ValueKind::Advertised,
+        "",
+        None,
+        "Address that the clients of this listener are told to connect to, as kafka-advertise.",
+    ),
+    key(
+        "listener.NAME.tls",
+        ValueKind::Switch,
+        "",
+        None,
+        "Whether this listener speaks TLS. By default it does if tls.certificate is set.",
+    ),
+    key(
+        "listener.NAME.login",
+        ValueKind::Word(&["sasl", "certificate", "both", "none"]),
+        "",
+        None,
+        "How its clients log in: `sasl`, `certificate`, `both` or `none`. The default follows from login and tls.client-authority.",
+    ),
+    key(
+        "insecure",
+        ValueKind::Switch,
+        "false",
+        None,
+        "Allow Kafka listeners without TLS or without a login on addresses that other machines reach.",
+    ),
+    key(
         "tls.certificate",
         ValueKind::Text,
         "",
@@ -76,7 +125,35 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::Text,
         "",
         Some("ssl.truststore.location"),
-        "PEM file with the authority of clients; only who shows a certificate that it signed is let in then.",
+        "PEM file with the authorities that sign client certificates. Clients of TLS listeners need such a certificate then.",
+    ),
+    key(
+        "tls.crl",
+        ValueKind::Text,
+        "",
+        None,
+        "File with one revocation list for each authority of client certificates: PEM, or a single list as DER.",
+    ),
+    key(
+        "tls.principal-rules",
+        ValueKind::Text,
+        "DEFAULT",
+        Some("ssl.principal.mapping.rules"),
+        "Rules that map a client certificate to a user: Kafka's syntax, `san:dns` and `san:uri`. A certificate without a match is refused.",
+    ),
+    key(
+        "tls.min-version",
+        ValueKind::Word(&["1.2", "1.3"]),
+        "1.2",
+        None,
+        "Oldest version of TLS that is accepted: `1.2` or `1.3`.",
+    ),
+    key(
+        "tls.post-quantum",
+        ValueKind::Word(&["preferred", "required", "off"]),
+        "preferred",
+        None,
+        "Hybrid key exchange with ML-KEM: `preferred`, `required` (which implies TLS 1.3) or `off`.",
     ),
     key(
         "login",
@@ -367,19 +444,49 @@ const fn key(
     }
 }
 
-/// The key of that name.
+/// The key that has this name here or in Kafka.
 ///
 /// # Errors
 /// There is none; the nearest name is suggested.
 pub(crate) fn find(name: &str) -> Result<&'static Key, Failure> {
-    if let Some(key) = KEYS.iter().find(|key| key.name == name) {
+    if let Some((_, instead)) = REPLACED.iter().find(|(kafka, _)| *kafka == name) {
+        let what = format!("Kafka's key `{name}` has another form here");
+        return Err(
+            Failure::new(Kind::Usage, what).fix(format!("use {instead}; docs/tls.md has examples"))
+        );
+    }
+    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    let general = match of_listener(name) {
+        Some((listener, field))
+            if (1..=32).contains(&listener.len()) && listener.chars().all(is_plain) =>
+        {
+            &format!("listener.NAME.{field}")
+        }
+        Some((listener, _)) => {
+            return Err(Failure::new(
+                Kind::Usage,
+                format!("`{listener}` is no name for a listener"),
+            )
+            .fix("use up to 32 lower-case letters, digits and hyphens"));
+        }
+        None => name,
+    };
+    if let Some(key) = KEYS
+        .iter()
+        .find(|key| key.name == general || key.kafka == Some(name))
+    {
         return Ok(key);
     }
     let failure = Failure::new(Kind::Usage, format!("unknown configuration key `{name}`"));
-    Err(match nearest(name) {
+    Err(match nearest(general) {
         Some((key, 0..=4)) => failure.fix(format!("did you mean `{}`?", key.name)),
         Some(_) | None => failure.fix("docs/configuration.md lists every key"),
     })
+}
+
+/// The two variable parts of `listener.NAME.FIELD`.
+pub(super) fn of_listener(name: &str) -> Option<(&str, &str)> {
+    name.strip_prefix("listener.")?.split_once('.')
 }
 
 /// The key whose name is nearest to `name`, and how many letters differ. One that begins like it is nearer than any other:
@@ -418,7 +525,7 @@ pub(crate) fn markdown() -> String {
          Made from the table in `src/config/keys.rs` by `rapidmq config reference`; do not edit by hand.\n\n\
          Order of precedence, weakest first: default, file (`-c FILE`, TOML), environment, flags. A key `a.b-c` is \
          `b-c` in table `[a]` of the file, `RAPIDMQ_A__B_C` in the environment, and `--set a.b-c=VALUE` on the \
-         command line. An unknown key is an error.\n\n\
+         command line. The file and `--set` also take the Kafka name. An unknown key is an error.\n\n\
          Others set variables that begin with `RAPIDMQ_`, too: Kubernetes does for every service whose name begins with \
          `rapidmq`, docker for links. Those are ignored, with a line in the log. A variable that differs from a key's by a \
          letter or two is an error like any misspelt key; any other unknown one is ignored, and the log names it and the \

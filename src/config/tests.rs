@@ -68,7 +68,7 @@ fn a_value_that_is_no_text_is_refused_if_it_is_for_us_and_no_trouble_if_not() {
 fn clients_are_only_told_addresses_that_mean_something_to_them() {
     for (value, why) in [
         ("0.0.0.0:9092", "every address of a machine"),
-        ("SSL://broker:9093", "speaks PLAINTEXT"),
+        ("SSL://broker:9093", "--tls and --login"),
     ] {
         let text = fails(|settings| settings.set("kafka-advertise", value.into(), Origin::Flag));
         assert!(text.contains(why), "{text}");
@@ -154,4 +154,22 @@ fn the_configuration_page_is_the_table() {
         markdown(),
         "run: rapidmq config reference > docs/configuration.md"
     );
+}
+
+#[test]
+fn kafka_names_set_the_same_keys_in_their_own_units() {
+    let mut settings = Settings::defaults();
+    let text = "ssl.principal.mapping.rules = 'san:dns'\noffsets.retention.minutes = 60000\n";
+    settings.read_text(text, "file").unwrap();
+    assert_eq!(settings.text("tls.principal-rules"), "san:dns");
+    assert_eq!(settings.number("group.offsets-retention"), 60_000 * 60_000);
+}
+
+#[test]
+fn the_environment_names_listeners() {
+    let mut settings = Settings::defaults();
+    settings
+        .read_environment(variable("RAPIDMQ_LISTENER__MY_APPS__TLS", b"true"))
+        .unwrap();
+    assert!(settings.is_on("listener.my-apps.tls"));
 }

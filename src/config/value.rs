@@ -72,15 +72,15 @@ impl ValueKind {
     pub(crate) fn example(self) -> &'static str {
         match self {
             Self::Advertised => "broker-1.example:9092",
+            Self::Address => "0.0.0.0:9093",
+            Self::Switch => "true",
             Self::Word(words) => words.first().copied().unwrap_or_default(),
             Self::Text
-            | Self::Address
             | Self::AddressOrOff
             | Self::Number(..)
             | Self::Size(..)
             | Self::SizeOrAuto(..)
-            | Self::Duration(..)
-            | Self::Switch => "",
+            | Self::Duration(..) => "",
         }
     }
 

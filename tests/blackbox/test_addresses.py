@@ -25,7 +25,7 @@ def network():
 
 
 def test_a_listener_on_every_interface_is_told_as_an_address_that_can_be_reached(tmp_path, network):
-    every = ["--kafka-listen", "0.0.0.0:9092"]
+    every = ["--kafka-listen", "0.0.0.0:9092", "--insecure"]
     address, broker = told(tmp_path, network, *every)
     assert address == "127.0.0.1:9092"
     assert broker.said("the listener is open")[0]["why"] == "this machine has no other address"
@@ -36,7 +36,7 @@ def test_a_listener_on_every_interface_is_told_as_an_address_that_can_be_reached
     network.add_interface("wan", "10.8.0.5/24")
     network.ip("route", "add", "default", "via", "10.8.0.1")
     for listen in ("0.0.0.0:9092", "[::]:9092", "PLAINTEXT://:9092"):
-        address, broker = told(tmp_path, network, "--kafka-listen", listen)
+        address, broker = told(tmp_path, network, "--kafka-listen", listen, "--insecure")
         assert address == "10.8.0.5:9092"
         assert "default route" in broker.said("the listener is open")[0]["why"]
 
@@ -53,7 +53,7 @@ def test_what_is_configured_is_told_as_it_is_written(tmp_path, network):
 
 
 def test_an_address_of_this_machine_only_is_told_with_a_warning(tmp_path, network):
-    flags = ["--kafka-listen", "0.0.0.0:9092", "--kafka-advertise", "localhost:9092"]
+    flags = ["--kafka-listen", "0.0.0.0:9092", "--insecure", "--kafka-advertise", "localhost:9092"]
     address, broker = told(tmp_path, network, *flags)
     assert address == "localhost:9092" and broker.said("clients on other machines are told to connect to themselves")
 
@@ -62,7 +62,7 @@ def test_an_address_of_this_machine_only_is_told_with_a_warning(tmp_path, networ
     ("--kafka-advertise", "0.0.0.0:9092", "every address of a machine"),
     ("--kafka-advertise", "[::]:9092", "every address of a machine"),
     ("--kafka-advertise", "[fe80::1%eth0]:9092", "link-local"),
-    ("--kafka-advertise", "SASL_SSL://broker:9092", "speaks PLAINTEXT"),
+    ("--kafka-advertise", "SASL_SSL://broker:9092", "--tls and --login"),
     ("--kafka-advertise", "2001:db8::1", "is no host"),
     ("--kafka-listen", "0.0.0.0", "there is no port"),
 ])

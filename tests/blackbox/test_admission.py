@@ -138,7 +138,6 @@ def test_every_client_verb_gets_in_or_says_that_it_cannot(certificates, guarded,
     cat = subprocess.run([binary(), "cat", "-b", guarded.address, "-L", *admin], capture_output=True, text=True, timeout=60)
     assert cat.returncode == 0 and guarded.address in cat.stdout, cat.stderr
     refused = {
-        ("bench", "produce", "--duration", "1s", *admin): "speaks no TLS",
         ("topic", "list", *authority, *admin[-2:]): "--as NAME",
         ("topic", "list", *authority, "--as", "admin"): "--password-file FILE",
         ("topic", "list", "--identity", str(certificates / "client.pem")): "--authority FILE",
@@ -168,7 +167,7 @@ def test_users_survive_a_kill_and_the_first_password_stays(tmp_path):
 
 def test_clients_without_a_certificate_stay_out_where_one_is_wanted(certificates, tmp_path):
     flags = ["--tls-certificate", certificates / "broker.pem", "--set",
-             f"tls.client-authority={certificates / 'authority.pem'}"]
+             f"tls.client-authority={certificates / 'authority.pem'}", "--set", "super-users=CN=client"]
     with Broker(tmp_path / "data", flags=map(str, flags)) as broker:
         known = dict(line.split("=", 1) for line in (certificates / "librdkafka.conf").read_text().splitlines())
         exchange({"bootstrap.servers": broker.address, **known}, b"certified")

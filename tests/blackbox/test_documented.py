@@ -67,7 +67,7 @@ def test_a_documented_start_works_again_after_a_stop_and_after_a_kill(tmp_path, 
     (tmp_path / "home").mkdir()
     if "rapidmq.toml" in words:
         (tmp_path / "home" / "rapidmq.toml").write_text("[topic]\nnum-partitions = 1\n")
-    if "--tls-certificate" in words:
+    if {"--tls", "--tls-certificate"} & set(words):
         subprocess.run([binary(), "certs", "dev"], cwd=tmp_path / "home", check=True, capture_output=True)
     with Network() as network:
         for end in (Plain.stop, Plain.kill, Plain.stop):
@@ -91,7 +91,7 @@ def brief(words):
 
 @pytest.mark.parametrize("words", OTHERS, ids=shlex.join)
 def test_a_documented_command_works_beside_a_broker(request, words):
-    is_guarded = "--authority" in words
+    is_guarded = "--authority" in words or words[1:3] == ["certs", "reload"]
     running = request.getfixturevalue("guarded" if is_guarded else "running")
     assert running.cli("produce", "hello", "one", "two", *access(["--login"] if is_guarded else [])).returncode == 0
     program, *args = brief(words) if words[1] == "bench" and len(words) > 2 else words

@@ -49,7 +49,7 @@ def test_any_other_signal_changes_nothing_and_says_so(tmp_path):
             if name != "SIGPIPE":  # It is what a closed connection gives, and no news.
                 wait_until(f"a line on {name}", lambda: f'"signal":"{name}"' in broker.text())
             assert broker.cli("produce", "t", name, "-b", at).returncode == 0
-        assert "nothing is read again" in broker.text()
+        assert "other changes need a restart" in broker.text()
         assert broker.cli("consume", "t", "-o", "start", "--exit", "-b", at).stdout.split() == GOES_ON
         broker.stop()
 

@@ -95,7 +95,7 @@ def test_an_address_that_cannot_be_had_says_why(home):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         check(home, ["serve", "--kafka-listen", f"127.0.0.1:{port}"], 5, "Address already in use", "stop the process that has this port")
-    check(home, ["serve", "--kafka-listen", "192.0.2.7:9092"], 2, "Cannot assign", "does not have the address")
+    check(home, ["serve", "--kafka-listen", "192.0.2.7:9092", "--insecure"], 2, "Cannot assign", "does not have the address")
     check(home, ["serve", "--kafka-listen", "no.such.invalid:9092"], 2, "no address is known", "0.0.0.0:9092")
 
 

@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import re
 import signal
 import struct
 import subprocess
@@ -54,7 +55,7 @@ def is_complete(terminal):
 @pytest.mark.parametrize("listen", [None, "0.0.0.0:9092", "[::1]:0"])
 @pytest.mark.parametrize("data", [None, "data of mine"])
 def test_dev_says_in_twelve_lines_what_matters_and_its_commands_work(tmp_path, listen, data):
-    flags = [*(["--kafka-listen", listen] if listen else []), *(["--data-dir", data] if data else [])]
+    flags = [*(["--kafka-listen", listen, "--insecure"] if listen else []), *(["--data-dir", data] if data else [])]
     elsewhere = tmp_path / "elsewhere"
     elsewhere.mkdir()
     with Network() as network, Terminal(*network.inside(binary(), "dev", *flags), cwd=tmp_path) as terminal:
@@ -68,11 +69,13 @@ def test_dev_says_in_twelve_lines_what_matters_and_its_commands_work(tmp_path, l
         terminal.process.send_signal(signal.SIGINT)
         assert terminal.process.wait(timeout=12) == 0
         said = terminal.lines()
+    said = [re.sub(r"\x1b\[\d+m", "", line) for line in said]  # Colours take no columns.
     rows = sum(max(1, -(-len(line) // COLUMNS)) for line in said)
     text = "\n".join(said)
     assert rows <= LINES_MAX, text
-    for word in ("RapidMQ 0.", "http://", "9092" if listen != "[::1]:0" else "[::1]:", "because", "data", "durability", "no TLS, no logins"):
+    for word in ("RapidMQ 0.", "http://", "9092" if listen != "[::1]:0" else "[::1]:", "because", "data", "durability", "no TLS"):
         assert word in text, text
+    assert ("INSECURE" in text) == (listen == "0.0.0.0:9092"), text
     assert ("until it ends" in text) == (data is None), text
 
 

@@ -126,3 +126,16 @@ pub fn client_config(
     };
     Ok(Arc::new(config))
 }
+
+/// Whether a client's connection failed because the broker wants a certificate, or another one.
+#[must_use]
+pub fn is_certificate_refused(error: &std::io::Error) -> bool {
+    use rustls::AlertDescription::{CertificateRequired, CertificateUnknown};
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+    matches!(
+        cause,
+        Some(rustls::Error::AlertReceived(
+            CertificateRequired | CertificateUnknown
+        ))
+    )
+}

@@ -10,13 +10,14 @@ mod acceptor;
 mod clients;
 mod config;
 pub mod dev;
+mod records;
 mod rules;
 mod session;
 mod x509;
 
 pub use acceptor::{Acceptor, Material, Options, PostQuantum, Profile, Version};
 pub use clients::Refusal;
-pub use config::{Identity, TlsError, client_config};
+pub use config::{Identity, TlsError, client_config, is_certificate_refused};
 pub use rules::{RuleError, Rules};
 pub use rustls::pki_types::{CertificateDer, ServerName};
 pub use rustls::{ClientConfig, ClientConnection, ServerConfig, StreamOwned};

@@ -1,89 +1,68 @@
 //! A protocol session behind TLS.
 //!
-//! Owns: the handshake, whose steps are jobs for another thread; the plain bytes of both directions.
+//! Owns: the step from handshake to traffic, the login by certificate, and the jobs of both layers.
 //! Never: hands a byte to the inner session before the handshake is done.
-//! Invariants: one job at a time, and nothing is taken meanwhile; a turn encrypts a bounded number of bytes.
-//! Source: security.md sections 3 and 4; ADR-0021.
+//! Invariants: every refused client certificate is audited; nothing is sent to a client once its certificate is refused.
+//! Source: security.md sections 3 and 4; ADR-0021, ADR-0024.
 
+mod handshake;
 #[cfg(test)]
 mod tests;
+mod traffic;
+mod watch;
 
-use std::io::{BufRead as _, IoSlice, Write as _};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::access::{Principal, Proof};
 use api::session::{Job, Parcel};
 use api::{
-    ChunkSink, CommandSink, ConnectionContext, Reply, Session, SessionError, SessionFactory,
-    Ticket, TransmitStatus,
+    ChunkSink, CommandSink, Reply, Session, SessionError, SessionFactory, Ticket, TransmitStatus,
 };
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::BytesMut;
 use model::time::{Instant, Now};
-use rustls::ServerConnection;
 
-use crate::{Acceptor, Profile};
-
-/// How long a client may take until the handshake is done.
-const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
-/// Bytes of a handshake from the client at most: certificates with their chain.
-const HANDSHAKE_BYTES_MAX: usize = 64 * 1024;
-/// Plain bytes that one turn encrypts: about 90 us of work.
-const TURN_BYTES: usize = 128 * 1024;
-/// What TLS adds to a record of 16 KiB, and to the end of a connection, generously.
-const OVERHEAD_BYTES: usize = 1024;
-/// First byte of every record of a handshake.
-const HANDSHAKE_RECORD: u8 = 22;
+use crate::{Acceptor, Profile, Refusal};
+use handshake::{Flight, Handshake, explained};
+use traffic::{TURN_BYTES, Traffic};
+use watch::{Verified, Watch};
 
 /// Puts TLS around the sessions of a factory.
 #[must_use]
 pub fn wrap(acceptor: Arc<Acceptor>, profile: Profile, inner: SessionFactory) -> SessionFactory {
+    let listener = Arc::new(Listener {
+        acceptor,
+        profile,
+        inner,
+    });
     Arc::new(move |context, now: Now| {
+        let handshake = Handshake::new(Arc::clone(&listener), context, now.instant);
         Box::new(TlsSession {
-            stage: Stage::Handshake(Handshake {
-                connection: ServerConnection::new(acceptor.config(profile))
-                    .ok()
-                    .map(Box::new),
-                inner: Arc::clone(&inner),
-                context,
-                job: None,
-                taken: 0,
-                until: now.instant.after(HANDSHAKE_MAX),
-            }),
+            stage: Stage::Handshake(handshake),
             sealed: BytesMut::new(),
+            job: None,
         })
     })
 }
 
-/// One step of a handshake that was taken.
-struct Flight {
-    connection: Box<ServerConnection>,
-    sealed: Vec<u8>,
-    result: Result<(), rustls::Error>,
-}
-
-struct Handshake {
-    /// `None` while a job has it.
-    connection: Option<Box<ServerConnection>>,
+/// What the connections of one listener share.
+struct Listener {
+    acceptor: Arc<Acceptor>,
+    profile: Profile,
     inner: SessionFactory,
-    context: ConnectionContext,
-    job: Option<Job>,
-    /// Bytes of the client so far.
-    taken: usize,
-    until: Instant,
 }
 
-struct Open {
-    connection: Box<ServerConnection>,
-    inner: Box<dyn Session>,
-    /// Received and not taken by the inner session.
-    plain: BytesMut,
-    /// To be sent.
-    clear: ChunkSink,
+/// The result of a job.
+enum Outcome {
+    Flight(Box<Flight>),
+    Verdict(Result<Verified, Refusal>),
+    Inner(Parcel),
 }
 
 enum Stage {
     Handshake(Handshake),
-    Open(Open),
+    Open(Traffic),
 }
 
 /// TLS of one connection.
@@ -91,159 +70,65 @@ struct TlsSession {
     stage: Stage,
     /// Encrypted, to be sent.
     sealed: BytesMut,
+    job: Option<Job>,
 }
 
-fn broken(error: &rustls::Error) -> SessionError {
-    SessionError::Protocol(format!("TLS: {error}"))
-}
-
-/// Feeds what was received; plain bytes are appended to `plain`.
-fn open_records(
-    connection: &mut ServerConnection,
-    mut received: &[u8],
-    plain: &mut BytesMut,
-) -> Result<(), rustls::Error> {
-    loop {
-        read(connection, &mut received)?;
-        connection.process_new_packets()?;
-        let mut reader = connection.reader();
-        while let Ok(chunk) = reader.fill_buf()
-            && !chunk.is_empty()
-        {
-            plain.extend_from_slice(chunk);
-            let taken = chunk.len();
-            reader.consume(taken);
-        }
-        if received.is_empty() {
-            return Ok(());
-        }
-    }
-}
-
-/// Takes as many bytes as fit. Behind the client's last word there is nothing to take.
-fn read(connection: &mut ServerConnection, received: &mut &[u8]) -> Result<(), rustls::Error> {
-    if received.is_empty() {
-        return Ok(());
-    }
-    match connection.read_tls(received) {
-        Ok(0) => *received = &[],
-        Ok(_) => {}
-        Err(error) => return Err(rustls::Error::General(error.to_string())),
-    }
-    Ok(())
-}
-
-fn seal(connection: &mut ServerConnection, out: &mut impl std::io::Write) {
-    while connection.wants_write() {
-        // Memory takes everything.
-        if connection.write_tls(out).is_err() {
-            return;
-        }
-    }
-}
-
-impl Handshake {
-    fn take(&mut self, received: &mut BytesMut) -> Result<(), SessionError> {
-        let Some(first) = received.first() else {
-            return Ok(());
-        };
-        if self.taken == 0 && *first != HANDSHAKE_RECORD {
-            let what =
-                "the client does not speak TLS, which this listener wants: security.protocol=SSL";
-            return Err(SessionError::Protocol(what.to_owned()));
-        }
-        let Some(mut connection) = self.connection.take() else {
-            return Ok(());
-        };
-        self.taken += received.len();
-        if self.taken > HANDSHAKE_BYTES_MAX {
-            let what = "TLS: the handshake takes too many bytes";
-            return Err(SessionError::Protocol(what.to_owned()));
-        }
-        let flight = received.split().freeze();
-        self.job = Some(Job::new(move || {
-            let mut rest = &flight[..];
-            let mut result = Ok(());
-            while !rest.is_empty() && result.is_ok() {
-                result = read(&mut connection, &mut rest)
-                    .and_then(|()| connection.process_new_packets().map(drop));
-            }
-            let mut sealed = Vec::new();
-            seal(&mut connection, &mut sealed);
-            Flight {
-                connection,
-                sealed,
-                result,
-            }
-        }));
-        Ok(())
-    }
-}
-
-impl Open {
-    fn feed(&mut self, now: Now, out: &mut CommandSink) -> Result<(), SessionError> {
-        if self.inner.is_full() {
-            return Ok(());
-        }
-        self.inner.handle_bytes(now, &mut self.plain, out)
-    }
-
-    /// Encrypts what the inner session has to say.
-    fn transmit(&mut self, sealed: &mut BytesMut) -> TransmitStatus {
-        let status = self.inner.poll_transmit(&mut self.clear, TURN_BYTES);
-        let bytes = self.clear.bytes();
-        if bytes > 0 {
-            sealed.reserve(bytes + bytes / 16 + OVERHEAD_BYTES);
-        }
-        while self.clear.bytes() > 0 {
-            let chunks = self.clear.chunks().take(64);
-            let slices: Vec<IoSlice<'_>> = chunks.map(|chunk| IoSlice::new(chunk)).collect();
-            let Ok(taken) = self.connection.writer().write_vectored(&slices) else {
-                return TransmitStatus::Close;
-            };
-            self.clear.consume(taken);
-            seal(&mut self.connection, &mut sealed.writer());
-        }
-        if status == TransmitStatus::Close {
-            self.connection.send_close_notify();
-        }
-        seal(&mut self.connection, &mut sealed.writer());
-        status
-    }
+fn refuse(refusal: &Refusal, address: IpAddr, out: &mut CommandSink) -> SessionError {
+    out.note(refusal.event(address));
+    SessionError::Closed(refusal.to_string())
 }
 
 impl TlsSession {
-    /// A step of the handshake was taken.
-    fn step(
+    fn handle_flight(
         &mut self,
         now: Now,
-        flight: Flight,
+        mut flight: Box<Flight>,
         out: &mut CommandSink,
     ) -> Result<(), SessionError> {
         let Stage::Handshake(handshake) = &mut self.stage else {
             return Ok(());
         };
-        self.sealed.extend_from_slice(&flight.sealed);
-        flight.result.map_err(|error| broken(&error))?;
-        let mut connection = flight.connection;
-        if connection.is_handshaking() {
-            handshake.connection = Some(connection);
-            return Ok(());
+        self.sealed.unsplit(std::mem::take(&mut flight.sealed));
+        let address = handshake.context.peer.ip();
+        if let Some(error) = &flight.error {
+            return Err(match Refusal::of(error) {
+                Some(refusal) => refuse(&refusal, address, out),
+                None => explained(error),
+            });
         }
-        // What is said at once goes out at once: the shell bounds it.
-        connection.set_buffer_limit(None);
-        let inner = (handshake.inner)(handshake.context.clone(), now);
-        let mut open = Open {
-            connection,
-            inner,
-            plain: BytesMut::new(),
-            clear: ChunkSink::default(),
+        let Some(records) = flight
+            .records
+            .take_if(|records| !records.state().is_handshaking())
+        else {
+            handshake.flight = Some(flight);
+            return Ok(());
         };
-        // The client may have begun to talk with its last flight.
-        let early = open_records(&mut open.connection, &[], &mut open.plain);
-        let fed = early.map_err(|error| broken(&error));
-        let fed = fed.and_then(|()| open.feed(now, out));
-        self.stage = Stage::Open(open);
+        let client = flight
+            .client
+            .transpose()
+            .map_err(|refusal| refuse(&refusal, address, out))?;
+        let (listener, mut context) = (&handshake.listener, handshake.context.clone());
+        if let (Some(client), Profile::CertificateLogin) = (&client, listener.profile) {
+            context.user = Some(Arc::clone(&client.user));
+            out.introduce(Arc::new(Principal::new(
+                &client.user,
+                address,
+                Proof::Certificate,
+            )));
+        }
+        let watch =
+            |client| Watch::new(Arc::clone(&listener.acceptor), client, address, now.instant);
+        let mut traffic = Traffic {
+            records,
+            inner: (listener.inner)(context, now),
+            watch: client.map(watch),
+            begun: flight.received.to_vec(),
+            plain: flight.plain,
+            unsealed: ChunkSink::default(),
+            status: TransmitStatus::Idle,
+        };
+        let fed = traffic.inner.handle_bytes(now, &mut traffic.plain, out);
+        self.stage = Stage::Open(traffic);
         fed
     }
 }
@@ -256,14 +141,11 @@ impl Session for TlsSession {
         out: &mut CommandSink,
     ) -> Result<(), SessionError> {
         match &mut self.stage {
-            Stage::Handshake(handshake) => handshake.take(received),
-            Stage::Open(open) => {
-                let read = open_records(&mut open.connection, received, &mut open.plain);
-                received.clear();
-                // What came before a broken record is still answered.
-                open.feed(now, out)?;
-                read.map_err(|error| broken(&error))
+            Stage::Handshake(handshake) => {
+                self.job = handshake.take(received)?.or(self.job.take());
+                Ok(())
             }
+            Stage::Open(open) => open.receive(now, received, &mut self.sealed, out),
         }
     }
 
@@ -283,11 +165,22 @@ impl Session for TlsSession {
     fn handle_timeout(&mut self, now: Now, out: &mut CommandSink) -> Result<(), SessionError> {
         match &mut self.stage {
             Stage::Handshake(handshake) if handshake.until <= now.instant => {
-                let what = format!("no TLS handshake within {} s", HANDSHAKE_MAX.as_secs());
-                Err(SessionError::Closed(what))
+                let seconds = handshake::TIME_MAX.as_secs();
+                Err(SessionError::Closed(format!(
+                    "no TLS handshake within {seconds} s"
+                )))
             }
             Stage::Handshake(_) => Ok(()),
-            Stage::Open(open) => open.inner.handle_timeout(now, out),
+            Stage::Open(open) => {
+                if let Some(watch) = &mut open.watch {
+                    let chain = open.records.state().peer_certificates().unwrap_or_default();
+                    self.job = watch.handle_timeout(now, chain).or(self.job.take());
+                }
+                match open.inner.poll_timeout() {
+                    Some(at) if at <= now.instant => open.inner.handle_timeout(now, out),
+                    _ => Ok(()),
+                }
+            }
         }
     }
 
@@ -298,10 +191,11 @@ impl Session for TlsSession {
     }
 
     fn poll_job(&mut self) -> Option<Job> {
-        match &mut self.stage {
-            Stage::Handshake(handshake) => handshake.job.take(),
-            Stage::Open(open) => open.inner.poll_job(),
-        }
+        let (None, Stage::Open(open)) = (&self.job, &mut self.stage) else {
+            return self.job.take();
+        };
+        let job = open.inner.poll_job()?;
+        Some(Job::new(|| Outcome::Inner(job.run())))
     }
 
     fn handle_outcome(
@@ -310,12 +204,27 @@ impl Session for TlsSession {
         outcome: Parcel,
         out: &mut CommandSink,
     ) -> Result<(), SessionError> {
-        match &mut self.stage {
-            Stage::Open(open) => open.inner.handle_outcome(now, outcome, out),
-            Stage::Handshake(_) => match outcome.take::<Flight>() {
-                Some(flight) => self.step(now, flight, out),
-                None => Ok(()),
-            },
+        match (outcome.take(), &mut self.stage) {
+            (Some(Outcome::Flight(flight)), _) => self.handle_flight(now, flight, out),
+            (Some(Outcome::Inner(outcome)), Stage::Open(open)) => {
+                open.inner.handle_outcome(now, outcome, out)
+            }
+            (
+                Some(Outcome::Verdict(verdict)),
+                Stage::Open(Traffic {
+                    watch: Some(watch),
+                    records,
+                    ..
+                }),
+            ) => {
+                let verified = verdict.map_err(|refusal| {
+                    records.close(&mut self.sealed);
+                    refuse(&refusal, watch.address, out)
+                })?;
+                watch.confirm(verified, now.instant);
+                Ok(())
+            }
+            _ => Ok(()),
         }
     }
 
@@ -332,8 +241,7 @@ impl Session for TlsSession {
             Stage::Handshake(_) => TransmitStatus::Idle,
         };
         if !self.sealed.is_empty() {
-            let sealed: Bytes = self.sealed.split().freeze();
-            out.push(sealed);
+            out.push(self.sealed.split().freeze());
         }
         status
     }
@@ -341,7 +249,10 @@ impl Session for TlsSession {
     fn poll_timeout(&self) -> Option<Instant> {
         match &self.stage {
             Stage::Handshake(handshake) => Some(handshake.until),
-            Stage::Open(open) => open.inner.poll_timeout(),
+            Stage::Open(open) => {
+                let watch = open.watch.as_ref().and_then(|watch| watch.next);
+                open.inner.poll_timeout().into_iter().chain(watch).min()
+            }
         }
     }
 
@@ -352,15 +263,22 @@ impl Session for TlsSession {
         }
     }
 
-    // Records are opened as they come: the frame grows elsewhere.
-    fn receive_bytes(&self, _received: &[u8], _frame: Option<usize>) -> usize {
-        0
+    // The frame grows in the plain buffer, so a receive needs room for a few records only.
+    fn receive_bytes(&self, _received: &[u8], frame: Option<usize>) -> usize {
+        frame.unwrap_or(0).min(TURN_BYTES)
     }
 
     fn is_full(&self) -> bool {
         match &self.stage {
-            Stage::Handshake(handshake) => handshake.connection.is_none(),
+            Stage::Handshake(handshake) => handshake.flight.is_none(),
             Stage::Open(open) => open.inner.is_full(),
+        }
+    }
+
+    fn is_logging_in(&self) -> bool {
+        match &self.stage {
+            Stage::Handshake(_) => true,
+            Stage::Open(open) => open.inner.is_logging_in(),
         }
     }
 

@@ -10,7 +10,8 @@ use std::time::Duration;
 use rustls::pki_types::{CertificateDer, ServerName};
 use yasna::tags;
 
-use crate::config::provider;
+use crate::TlsError;
+use crate::config::{described, provider};
 
 /// The attributes that RFC 2253 writes by name. All others are written as numbers.
 const KEYWORDS: [(&str, &str); 9] = [
@@ -79,6 +80,20 @@ impl Certificate {
             public_key: bits(&public_key)?,
             der: der.clone().into_owned(),
         })
+    }
+
+    /// The first certificate of a PEM file.
+    ///
+    /// # Errors
+    /// There is none, or the file is malformed.
+    pub fn from_pem(pem: &[u8]) -> Result<Self, TlsError> {
+        Ok(described("certificate", pem)?.swap_remove(0))
+    }
+
+    /// Whole days from `now`, since 1970, until it expires.
+    #[must_use]
+    pub fn days_left(&self, now: Duration) -> u64 {
+        self.not_after.saturating_sub(now).as_secs() / 86_400
     }
 
     /// Whether a client that connects to this name or address accepts the certificate's names.

@@ -178,11 +178,7 @@ pub(crate) async fn keep(desk: Rc<Desk>) {
 
 fn note_process(desk: &Desk, second: i64, passed: Option<Duration>) {
     let (cpu, lost) = (desk.process.cpu.get(), desk.process.lines_lost.get());
-    process::look(
-        &desk.process,
-        desk.state.phase(),
-        desk.operator.lines_lost(),
-    );
+    process::look(&desk.process, desk.state.phase(), &*desk.operator);
     let seconds = passed.map_or(1, |passed| i64::try_from(passed.as_secs()).unwrap_or(1));
     let mut history = desk.history.borrow_mut();
     let mut put = |name, value| history.put(name, (second, seconds), value, Fold::Mean);

@@ -56,7 +56,9 @@ fn respond(
     view: MetadataView,
     operations: i32,
 ) -> Result<Response, SessionError> {
+    let config = call.config;
     let brokers = view.brokers.into_iter().map(|broker| {
+        let broker = config.reachable(broker);
         build!(DescribeClusterBroker {
             broker_id: values::wire_broker(broker.id),
             host: StrBytes::from(broker.host),

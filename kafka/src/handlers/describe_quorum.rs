@@ -110,7 +110,11 @@ fn respond(
     });
     let is_voter = |broker: &&BrokerEndpoint| view.voters.iter().any(|one| one.broker == broker.id);
     let nodes = match call.version() >= FIRST_WITH_NODES {
-        true => brokers.iter().filter(is_voter).map(node).collect(),
+        true => brokers
+            .iter()
+            .filter(is_voter)
+            .map(|one| node(&call.config.reachable(one.clone())))
+            .collect(),
         false => Vec::new(),
     };
     let topic = build!(TopicData {

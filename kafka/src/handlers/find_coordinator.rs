@@ -40,7 +40,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         let entries = keys
             .into_iter()
             .zip(outcomes)
-            .map(|(key, outcome)| entry(key, outcome));
+            .map(|(key, outcome)| entry(key, outcome.map(|found| call.config.reachable(found))));
         let entries = entries.collect();
         if call.version() >= FIRST_WITH_KEYS {
             return call.respond(&build!(FindCoordinatorResponse {

@@ -108,7 +108,9 @@ fn respond(
     wanted: &Wanted,
     view: MetadataView,
 ) -> Result<Response, SessionError> {
+    let config = call.config;
     let brokers = view.brokers.into_iter().map(|broker| {
+        let broker = config.reachable(broker);
         build!(MetadataResponseBroker {
             node_id: values::wire_broker(broker.id),
             host: StrBytes::from(broker.host),

@@ -161,6 +161,12 @@ crate::meters! {
         started: Gauge = "process_start_time_seconds" Seconds [],
         /// How far the broker is: 0 starting, 1 serving, 2 stopping.
         phase: Gauge = "rapidmq_phase" Count [],
+        /// Kafka listeners that other machines reach without TLS or without a login.
+        insecure: Gauge = "rapidmq_insecure_listeners" Count [],
+        /// When the broker's certificate expires, seconds since 1970; 0 without TLS.
+        certificate_expiry: Gauge = "rapidmq_tls_certificate_expiry_seconds" Seconds [],
+        /// 1 while the certificate files are refused and older ones stay in use.
+        reload_failed: Gauge = "rapidmq_tls_reload_failed" Count [],
         /// Lines of the log that nobody took and that were lost.
         lines_lost: Counter = "rapidmq_log_lines_dropped_total" Count [],
         /// HTTP requests answered.

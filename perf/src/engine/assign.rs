@@ -6,8 +6,8 @@
 //! Source: performance.md section 5.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 
+use crate::address::Address;
 use crate::error::BenchError;
 use crate::load::Load;
 use crate::setup::Leaders;
@@ -16,7 +16,7 @@ use crate::wire::fetch::Position;
 /// One connection to be opened.
 #[derive(Clone, Debug)]
 pub(super) struct Seat {
-    pub(super) address: SocketAddr,
+    pub(super) address: Address,
     pub(super) task: Task,
 }
 
@@ -77,7 +77,7 @@ pub(super) fn assign(
     }
     if let Some(address) = leaders.values().next() {
         let idle = Seat {
-            address: *address,
+            address: address.clone(),
             task: Task::Idle,
         };
         seats.extend(std::iter::repeat_n(idle, load.idle));
@@ -93,15 +93,18 @@ pub(super) fn assign(
 }
 
 /// Gives every connection partitions of one leader; more connections than partitions share them.
-fn share(leaders: &Leaders, connections: usize) -> Result<Vec<(SocketAddr, Vec<i32>)>, BenchError> {
+fn share(leaders: &Leaders, connections: usize) -> Result<Vec<(Address, Vec<i32>)>, BenchError> {
     if connections == 0 {
         return Ok(Vec::new());
     }
-    let mut by_leader: BTreeMap<SocketAddr, Vec<i32>> = BTreeMap::new();
+    let mut by_leader: BTreeMap<Address, Vec<i32>> = BTreeMap::new();
     for (partition, leader) in leaders {
-        by_leader.entry(*leader).or_default().push(*partition);
+        by_leader
+            .entry(leader.clone())
+            .or_default()
+            .push(*partition);
     }
-    let brokers: Vec<(SocketAddr, Vec<i32>)> = by_leader.into_iter().collect();
+    let brokers: Vec<(Address, Vec<i32>)> = by_leader.into_iter().collect();
     if brokers.is_empty() || brokers.len() > connections {
         return Err(BenchError::Usage(format!(
             "{} brokers lead partitions: use at least as many connections",
@@ -132,7 +135,7 @@ fn share(leaders: &Leaders, connections: usize) -> Result<Vec<(SocketAddr, Vec<i
                 .take(1)
                 .collect()
         };
-        shared.push((*address, mine));
+        shared.push((address.clone(), mine));
     }
     Ok(shared)
 }

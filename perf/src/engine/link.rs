@@ -6,11 +6,11 @@
 //! Source: performance.md section 5.
 
 use std::io::{self, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::TcpStream;
 use std::ops::Range;
 
+use crate::address::{Address, Transport};
 use crate::error::BenchError;
-use crate::setup::connect;
 use crate::wire::inbox::{Inbox, Received};
 
 /// Bytes that may wait for the socket before no further request is made.
@@ -19,8 +19,8 @@ const BACKLOG_MAX: usize = 1 << 20;
 /// A connection.
 #[derive(Debug)]
 pub(super) struct Link {
-    stream: TcpStream,
-    address: SocketAddr,
+    stream: Box<dyn Transport>,
+    address: Address,
     outbox: Vec<u8>,
     sent: usize,
     inbox: Inbox,
@@ -28,9 +28,10 @@ pub(super) struct Link {
 
 impl Link {
     /// Connects.
-    pub(super) fn open(address: SocketAddr) -> Result<Self, BenchError> {
-        let stream = connect(address)?;
+    pub(super) fn open(address: Address) -> Result<Self, BenchError> {
+        let stream = address.open()?;
         stream
+            .socket()
             .set_nonblocking(true)
             .map_err(BenchError::network(format!("setting up {address}")))?;
         Ok(Self {
@@ -43,8 +44,8 @@ impl Link {
     }
 
     /// The socket, for the poller.
-    pub(super) const fn stream(&self) -> &TcpStream {
-        &self.stream
+    pub(super) fn stream(&self) -> &TcpStream {
+        self.stream.socket()
     }
 
     /// Whether another request may be queued.
@@ -54,7 +55,7 @@ impl Link {
 
     /// Whether bytes wait for the socket.
     pub(super) fn is_blocked(&self) -> bool {
-        self.sent < self.outbox.len()
+        self.sent < self.outbox.len() || self.stream.holds_output()
     }
 
     /// Queues a frame.
@@ -66,8 +67,14 @@ impl Link {
     pub(super) fn flush(&mut self) -> Result<(), BenchError> {
         while self.is_blocked() {
             let pending = self.outbox.get(self.sent..).unwrap_or_default();
-            match self.stream.write(pending) {
-                Ok(0) => return Err(self.lost(io::ErrorKind::WriteZero.into())),
+            let written = match pending {
+                [] => self.stream.flush().map(|()| 0),
+                _ => self.stream.write(pending),
+            };
+            match written {
+                Ok(0) if !pending.is_empty() => {
+                    return Err(self.lost(io::ErrorKind::WriteZero.into()));
+                }
                 Ok(count) => self.sent += count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -84,8 +91,16 @@ impl Link {
         Ok(())
     }
 
-    /// Receives once; whether anything came.
+    /// Receives until the poller can see all that is left; whether anything came.
     pub(super) fn receive(&mut self) -> Result<bool, BenchError> {
+        let mut has_come = self.receive_once()?;
+        while self.stream.holds_input() {
+            has_come |= self.receive_once()?;
+        }
+        Ok(has_come)
+    }
+
+    fn receive_once(&mut self) -> Result<bool, BenchError> {
         match self.inbox.receive(&mut self.stream) {
             Ok(Received::Bytes(_)) => Ok(true),
             Ok(Received::Nothing) => Ok(false),

@@ -82,7 +82,7 @@ pub(super) fn start(rig: &Rig, mode: Mode, directory: &Path) -> Result<Running, 
         .arg(&properties);
     let address = format!("127.0.0.1:{port}");
     spawn(command, directory)?.await_address(START_NS, || {
-        Control::open(resolve(&address).ok()?)
+        Control::open(resolve(&address).ok()?.into())
             .ok()
             .map(|_| address.clone())
     })
@@ -122,7 +122,7 @@ pub(super) fn java_producer(
     load: &Load,
     address: &str,
 ) -> Result<RunReport, BenchError> {
-    Control::open(resolve(address)?)?.prepare(load)?;
+    Control::open(resolve(address)?.into())?.prepare(load)?;
     performance(rig, load, (address, load.warmup_ms))?;
     performance(rig, load, (address, load.duration_ms))
 }

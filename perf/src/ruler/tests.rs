@@ -28,6 +28,7 @@ fn target(kind: Kind, directory: &std::path::Path) -> Target {
         address,
         pid: None,
         directory: None,
+        dial: None,
     }
 }
 

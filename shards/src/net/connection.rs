@@ -8,8 +8,10 @@
 
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
+use api::access::{ANONYMOUS, Principal, Proof};
 use api::session::{Job, Parcel};
 use api::{Reply, Session, SessionError, Ticket, TransmitStatus};
 use broker::admission::Admission;
@@ -23,6 +25,9 @@ use model::time::Instant;
 mod tests;
 
 use super::Turn;
+use super::jobs::JobSlot;
+use super::listener::Door;
+use super::lobby::LOGIN_MAX;
 use crate::ring::{Message, Operation, Ring};
 
 /// A receive with less room than this is not worth its completion: the buffer is replaced instead.
@@ -41,6 +46,8 @@ const STALL_MAX: Duration = Duration::from_secs(30);
 /// How often a connection is looked at for the two bounds above. Fixed, so that each connection has one
 /// such timer in the heap, however often it starts and ends waiting.
 const INSPECT_EVERY: Duration = Duration::from_secs(15);
+/// How soon a job is offered again after the queue was full.
+const JOB_RETRY: Duration = Duration::from_millis(100);
 
 /// Why a connection ended.
 #[derive(Debug)]
@@ -119,6 +126,12 @@ pub(crate) struct Connection {
     progress_at: Instant,
     session_timer: Option<Instant>,
     inspect_timer: Option<Instant>,
+    // The deadline of its login, while it has a place in the lobby.
+    login_until: Option<Instant>,
+    // It must be introduced as `ANONYMOUS` before its first command.
+    is_anonymous: bool,
+    // A job that found the queue full.
+    job: Option<Job>,
 }
 
 impl Connection {
@@ -148,7 +161,26 @@ impl Connection {
             progress_at: now,
             session_timer: None,
             inspect_timer: None,
+            login_until: None,
+            is_anonymous: false,
+            job: None,
         }
+    }
+
+    /// Applies the rules of the listener that it came by.
+    pub(crate) fn enter(&mut self, door: &Door, now: Instant) {
+        self.login_until = door.has_handshake.then(|| now.after(LOGIN_MAX));
+        self.is_anonymous = door.is_anonymous;
+    }
+
+    /// Whether it has a place in the lobby and needs it no longer.
+    pub(crate) fn has_just_logged_in(&self) -> bool {
+        self.login_until.is_some() && !self.session.is_logging_in()
+    }
+
+    /// Gives up its place in the lobby; `true` if it had one.
+    pub(crate) fn leave_lobby(&mut self) -> bool {
+        self.login_until.take().is_some()
     }
 
     /// Its identity.
@@ -283,15 +315,11 @@ impl Connection {
         self.session.handle_work(worked);
     }
 
-    /// Work of the session for another thread.
-    pub(crate) fn poll_job(&mut self) -> Option<Job> {
-        self.session.poll_job()
-    }
-
-    /// Nobody has time for its work: it ends.
-    pub(crate) fn turn_away(&mut self) {
-        let why = "too many handshakes and logins wait for their turn";
-        self.drain(Ending::Session(SessionError::Closed(why.to_owned())));
+    /// Hands the session's work to another thread, or keeps it while the queue is full.
+    pub(crate) fn start_job(&mut self, jobs: &mut JobSlot, now: Instant) {
+        if let Some(job) = self.job.take().or_else(|| self.session.poll_job()) {
+            self.job = jobs.try_start(self.id, job, now).err();
+        }
     }
 
     /// Feeds what came of it.
@@ -321,6 +349,11 @@ impl Connection {
             self.drain(Ending::Session(error));
         }
         self.feed_backlog(turn);
+        // Without draining: a stranger that does not read would keep its place.
+        if self.login_until.is_some_and(|at| at <= now) && self.session.is_logging_in() {
+            let what = format!("no login within {} s", LOGIN_MAX.as_secs());
+            return Err(Ending::Session(SessionError::Closed(what)));
+        }
         if self.stalls_at().is_some_and(|at| at <= now) {
             return Err(Ending::Stalled);
         }
@@ -357,6 +390,10 @@ impl Connection {
         if self.session.is_full() {
             self.has_backlog = true;
             return;
+        }
+        if std::mem::take(&mut self.is_anonymous) {
+            let principal = Principal::new(ANONYMOUS, self.peer.ip(), Proof::None);
+            turn.commands.introduce(Arc::new(principal));
         }
         match self.session.handle_bytes(turn.now, buffer, turn.commands) {
             Ok(()) => self.has_backlog = self.session.is_full(),
@@ -497,9 +534,11 @@ impl Connection {
 
     /// The timers to arm now. One that is armed for an earlier instant stays: it finds out when it fires.
     fn arm_timers(&mut self, now: Instant) -> [Option<Instant>; 2] {
-        let session = self
-            .session
-            .poll_timeout()
+        let retry = self.job.as_ref().map(|_| now.after(JOB_RETRY));
+        let session = [self.session.poll_timeout(), self.login_until, retry]
+            .into_iter()
+            .flatten()
+            .min()
             .filter(|next| self.session_timer.is_none_or(|armed| armed > *next));
         if session.is_some() {
             self.session_timer = session;

@@ -10,6 +10,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
+use api::SessionFactory;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 
 /// Connections that may wait to be accepted, per core. The kernel caps it at `net.core.somaxconn`.
@@ -31,6 +32,29 @@ pub struct ListenError {
     /// What the system said.
     #[source]
     pub source: io::Error,
+}
+
+/// How the connections of one listener are treated.
+#[derive(Clone)]
+pub struct Door {
+    /// Makes their sessions.
+    pub factory: SessionFactory,
+    /// Whether they begin with a TLS handshake or a login, so that the limits before login apply.
+    pub has_handshake: bool,
+    /// Whether they act as the user `ANONYMOUS`: rights are enforced, and this listener has no login.
+    pub is_anonymous: bool,
+}
+
+impl Door {
+    /// A door of a broker without TLS and logins.
+    #[must_use]
+    pub fn open(factory: SessionFactory) -> Self {
+        Self {
+            factory,
+            has_handshake: false,
+            is_anonymous: false,
+        }
+    }
 }
 
 /// Bound sockets, one per core.

@@ -111,6 +111,10 @@ impl Session for Polite {
         Ok(None)
     }
 
+    fn is_logging_in(&self) -> bool {
+        true
+    }
+
     fn is_full(&self) -> bool {
         false
     }
@@ -141,15 +145,18 @@ impl Greeted {
         let mut net = Net::new(NetConfig {
             shard: ShardId::new(0),
             shards: 1,
-            factory: Arc::new(factory),
+            doors: vec![super::Door {
+                has_handshake: true,
+                ..super::Door::open(Arc::new(factory))
+            }],
             memory_bytes: 1 << 20,
             descriptors_max,
             authorizer: None,
             till: None,
-            jobs: crate::jobs::JobSlot::nobody(),
+            jobs: super::JobSlot::default(),
             meters: model::meter::table::CoreMeters::default(),
         });
-        net.accepted(listener.accept().unwrap().0, Now::default());
+        net.accepted(listener.accept().unwrap().0, 0, Now::default());
         let mut greeted = Self {
             net,
             ring: Ring::new().unwrap(),
@@ -256,4 +263,20 @@ fn a_session_hears_of_the_end_that_it_asked_for_itself() {
     }
     assert_eq!(greeted.net.count(), 0);
     assert_eq!(greeted.told(), [], "once");
+}
+
+#[test]
+fn a_connection_that_has_not_logged_in_after_ten_seconds_ends_with_its_output_unsent() {
+    let mut greeted = Greeted::new();
+    assert_eq!(greeted.net.poll_timeout(), Some(at(10)));
+    let id = greeted.net.poll_due(at(10)).unwrap();
+    let mut turn = Turn {
+        now: Now {
+            instant: at(10),
+            ..Now::default()
+        },
+        commands: &mut greeted.commands,
+    };
+    greeted.net.handle_timeout(id, &mut turn);
+    assert_eq!(greeted.told(), [id]);
 }

@@ -125,7 +125,7 @@ impl<M: Machine> Pump<M> {
         [
             self.machine.poll_timeout(),
             self.net.poll_timeout(),
-            self.accept_at,
+            self.accepts.iter().map(|(at, _)| *at).min(),
             linger,
         ]
         .into_iter()

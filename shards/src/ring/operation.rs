@@ -90,6 +90,8 @@ pub(crate) enum Operation {
     Accept {
         /// Where.
         listener: Rc<TcpListener>,
+        /// The number of that listener.
+        door: usize,
     },
     /// Receive into the spare capacity of `buffer`.
     Receive {
@@ -159,7 +161,7 @@ impl Operation {
     /// The submission entry. Its pointers are good while `self` lives and is not changed.
     pub(super) fn entry(&mut self) -> squeue::Entry {
         match self {
-            Self::Accept { listener } => accept(fd(&**listener)),
+            Self::Accept { listener, .. } => accept(fd(&**listener)),
             Self::Receive { socket, buffer, .. } => {
                 let spare = buffer.spare_capacity_mut();
                 assert!(!spare.is_empty(), "nowhere to receive to");
@@ -232,7 +234,7 @@ impl Operation {
     /// What the final completion means.
     pub(super) fn finish(self, result: i32) -> Completed {
         match self {
-            Self::Accept { .. } => accepted(result),
+            Self::Accept { door, .. } => accepted(door, result),
             Self::Receive {
                 connection,
                 mut buffer,
@@ -307,14 +309,14 @@ fn accept(listener: types::Fd) -> squeue::Entry {
 }
 
 /// What the completion of an accept means.
-fn accepted(result: RawFd) -> Completed {
+fn accepted(door: usize, result: RawFd) -> Completed {
     let result = if result < 0 {
         Err(-result)
     } else {
         // SAFETY: the kernel opened this descriptor for us with this completion and nobody else knows it.
         Ok(TcpStream::from(unsafe { OwnedFd::from_raw_fd(result) }))
     };
-    Completed::Accepted { result }
+    Completed::Accepted { door, result }
 }
 
 /// A read, possibly not complete.
@@ -341,6 +343,8 @@ pub(crate) struct PartialRead {
 pub(crate) enum Completed {
     /// An accept gave a connection or an error.
     Accepted {
+        /// The number of its listener.
+        door: usize,
         /// The connection.
         result: Result<TcpStream, i32>,
     },

@@ -261,9 +261,11 @@ impl Ledger {
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let running = shards::start(StartConfig {
             cores: (0..cores).map(core).collect(),
-            listeners: Listeners::bind(any, cores).unwrap(),
+            listeners: vec![(
+                Listeners::bind(any, cores).unwrap(),
+                shards::Door::open(Arc::new(LogSession::boxed)),
+            )],
             data_dir: data_dir.to_owned(),
-            factory: Arc::new(LogSession::boxed),
             image,
             busy_poll: Duration::ZERO,
             request_bytes_max: 64 << 20,

@@ -55,9 +55,11 @@ impl Rig {
         };
         let running = shards::start(StartConfig {
             cores: (0..cores).map(core).collect(),
-            listeners: Listeners::bind(any, cores).unwrap(),
+            listeners: vec![(
+                Listeners::bind(any, cores).unwrap(),
+                shards::Door::open(Arc::new(EchoSession::boxed)),
+            )],
             data_dir: directory.path().to_owned(),
-            factory: Arc::new(EchoSession::boxed),
             image: Arc::default(),
             busy_poll: Duration::ZERO,
             request_bytes_max,

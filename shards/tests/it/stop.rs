@@ -83,9 +83,11 @@ fn a_core_that_cannot_be_born_fails_the_start() {
     let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let refused = shards::start::<crate::echo::EchoMachine>(shards::StartConfig {
         cores: Vec::new(),
-        listeners: Listeners::bind(any, 1).unwrap(),
+        listeners: vec![(
+            Listeners::bind(any, 1).unwrap(),
+            shards::Door::open(Arc::new(crate::echo::EchoSession::boxed)),
+        )],
         data_dir: directory.path().to_owned(),
-        factory: Arc::new(crate::echo::EchoSession::boxed),
         image: Arc::default(),
         busy_poll: Duration::ZERO,
         request_bytes_max: 1 << 20,

@@ -97,9 +97,8 @@ fn start<S: Send + 'static, M: Machine + 'static>(
     };
     let running = shards::start(StartConfig {
         cores: seeds.into_iter().map(core).collect(),
-        listeners,
+        listeners: vec![(listeners, shards::Door::open(Arc::new(EchoSession::boxed)))],
         data_dir: data_dir.to_owned(),
-        factory: Arc::new(EchoSession::boxed),
         image: Arc::default(),
         busy_poll: Duration::ZERO,
         request_bytes_max: 1 << 20,

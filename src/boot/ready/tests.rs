@@ -12,7 +12,7 @@ fn it_appears_whole_and_goes_with_the_broker() {
     let mut ready = ReadyFile::prepare(&path).unwrap();
     assert!(!path.exists());
     ready
-        .publish(SocketAddr::from(([127, 0, 0, 1], 9)), None)
+        .publish(SocketAddr::from(([127, 0, 0, 1], 9)), None, &[])
         .unwrap();
     let text = std::fs::read_to_string(&path).unwrap();
     assert!(

@@ -170,14 +170,9 @@ fn loads(args: &Scale) -> Result<Vec<(Pattern, Load)>, Failure> {
 
 fn measure(args: &Scale, loads: &[(Pattern, Load)], steps: &mut Vec<Step>) -> Result<(), Failure> {
     if args.cores.is_empty() {
-        let target = Target {
-            name: "rapidmq".to_owned(),
-            address: args.remote.open_bootstrap()?,
-            pid: args.pid,
-            directory: None,
-        };
-        let (address, topic) = (target.address.clone(), topic_of(args));
-        when_stopped(move || drop(drop_topic(&address, &topic)))?;
+        let target = args.remote.target(args.pid)?;
+        let (stopped, topic) = (target.clone(), topic_of(args));
+        when_stopped(move || drop(drop_topic(&stopped, &topic)))?;
         return climb((args, loads), &target, None, steps);
     }
     // Below the present directory: the one for temporary files is often memory.
@@ -209,7 +204,7 @@ fn climb(
 ) -> Result<(), Failure> {
     for (pattern, load) in loads {
         let report = engine::bench(load, target);
-        let removed = drop_topic(&target.address, &load.topic);
+        let removed = drop_topic(target, &load.topic);
         let report = report.map_err(failure)?;
         let step = Step::of(*pattern, load, cores, &report);
         match args.remote.output {
@@ -334,6 +329,7 @@ impl<'a> Own<'a> {
             address,
             pid: Some(self.process.id()),
             directory: None,
+            dial: None,
         })
     }
 }

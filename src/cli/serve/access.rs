@@ -8,11 +8,12 @@
 use api::access::Policy;
 use broker::audit::{AuditConfig, Required};
 
+use crate::boot::listeners::{Listener, Login};
 use crate::config::Settings;
 
-pub(super) fn policy(settings: &Settings) -> Policy {
+pub(super) fn policy(settings: &Settings, listeners: &[Listener]) -> Policy {
     Policy {
-        is_enforced: settings.is_on("login"),
+        is_enforced: listeners.iter().any(|one| one.login != Login::None),
         super_users: Policy::users_of(settings.text("super-users")),
         allows_if_none: settings.is_on("acl.allow-if-none"),
     }

@@ -33,7 +33,7 @@ fn host_and_port_may_be_left_out() {
 #[test]
 fn what_is_no_address_is_refused_with_the_reason() {
     for (text, why) in [
-        ("SSL://broker:9092", "speaks PLAINTEXT, not SSL"),
+        ("SSL://broker:9092", "SSL:// has no effect"),
         (
             "PLAINTEXT://a:9092,PLAINTEXT://b:9092",
             "one Kafka listener",

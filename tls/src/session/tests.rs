@@ -4,11 +4,12 @@ use std::io::{Read as _, Write as _};
 use std::net::SocketAddr;
 
 use api::session::ConnectionContext;
+use bytes::Bytes;
 use model::ids::{ConnectionId, ShardId};
 use rustls::{ClientConfig, ClientConnection};
 
 use super::*;
-use crate::{Identity, client_config, dev};
+use crate::{Identity, Options, PostQuantum, client_config, dev};
 
 /// Answers every line with itself, as often as its first byte says; `!` ends the connection.
 struct Echo {
@@ -89,6 +90,8 @@ struct Wire {
     /// What the client read.
     heard: Vec<u8>,
     is_closed: bool,
+    received: BytesMut,
+    commands: CommandSink,
 }
 
 impl Wire {
@@ -106,6 +109,8 @@ impl Wire {
             piece: usize::MAX,
             heard: Vec::new(),
             is_closed: false,
+            received: BytesMut::new(),
+            commands: CommandSink::default(),
         }
     }
 
@@ -127,17 +132,35 @@ impl Wire {
     }
 
     fn deliver(&mut self, piece: &[u8]) -> Result<(), SessionError> {
-        let (now, mut commands) = (Now::default(), CommandSink::default());
-        let mut received = BytesMut::from(piece);
+        self.received.extend_from_slice(piece);
         self.session
-            .handle_bytes(now, &mut received, &mut commands)?;
-        assert!(received.is_empty(), "everything is taken at once");
-        while let Some(job) = self.session.poll_job() {
-            assert!(self.session.is_full(), "nothing is taken meanwhile");
-            let outcome = job.run();
-            self.session.handle_outcome(now, outcome, &mut commands)?;
-        }
-        Ok(())
+            .handle_bytes(Now::default(), &mut self.received, &mut self.commands)?;
+        self.work(Now::default()).map(drop)
+    }
+
+    /// Does the session's job; whether it had one.
+    fn work(&mut self, now: Now) -> Result<bool, SessionError> {
+        let Some(job) = self.session.poll_job() else {
+            return Ok(false);
+        };
+        assert_eq!(
+            self.session.is_full(),
+            self.session.is_logging_in(),
+            "only a handshake stops reading"
+        );
+        self.session
+            .handle_outcome(now, job.run(), &mut self.commands)?;
+        Ok(true)
+    }
+
+    /// Lets the next timer fire at this date; whether a job came of it.
+    fn tick(&mut self, date: Duration) -> Result<bool, SessionError> {
+        let now = Now {
+            instant: self.session.poll_timeout().unwrap(),
+            wall: model::time::Timestamp::from_millis(date.as_millis().try_into().unwrap()),
+        };
+        self.session.handle_timeout(now, &mut self.commands)?;
+        self.work(now)
     }
 
     fn answer(&mut self) -> usize {
@@ -150,6 +173,7 @@ impl Wire {
         };
         self.is_closed |= status == TransmitStatus::Close;
         for chunk in out.chunks() {
+            assert!(chunk.len() < TURN_BYTES + 1024, "a turn is bounded");
             let mut rest = &chunk[..];
             // After the end it takes nothing.
             while !rest.is_empty() && self.client.read_tls(&mut rest).unwrap() > 0 {
@@ -208,7 +232,7 @@ fn what_a_client_says_with_its_last_flight_is_answered_too() {
 #[test]
 fn it_does_not_matter_how_the_network_cuts_the_bytes() {
     let made = certificates();
-    for piece in [1, 7, 100] {
+    for piece in [1, 7, 70, 100, 1_200] {
         let mut wire = wire(&made);
         wire.piece = piece;
         wire.client.writer().write_all(b"hello\nyou\n").unwrap();
@@ -235,10 +259,15 @@ fn the_end_is_said_inside_the_encryption() {
     assert_eq!(wire.read(), b"!\n");
     let end = wire.client.reader().read(&mut [0]).unwrap();
     assert_eq!(end, 0, "without a word of the end this is an error");
-    // What follows the client's own last word is nothing.
+}
+
+#[test]
+fn records_behind_close_notify_do_not_pile_up() {
+    let mut wire = wire(&certificates());
+    wire.talk().unwrap();
     wire.client.send_close_notify();
     wire.talk().unwrap();
-    wire.deliver(&[23, 3, 3, 0, 1, 0]).unwrap();
+    wire.deliver(&[23, 3, 3, 0, 1, 0]).unwrap_err();
 }
 
 #[test]
@@ -254,6 +283,10 @@ fn a_client_without_tls_is_told_in_the_log_what_is_missing() {
 #[test]
 fn a_handshake_that_takes_too_long_or_too_much_ends() {
     let mut wire = wire(&certificates());
+    assert_eq!(
+        wire.session.poll_timeout(),
+        Some(Instant::ZERO.after(Duration::from_secs(5)))
+    );
     let late = Now {
         instant: wire.session.poll_timeout().unwrap(),
         ..Now::default()
@@ -266,7 +299,7 @@ fn a_handshake_that_takes_too_long_or_too_much_ends() {
     );
     assert!(wire.session.handle_timeout(late, &mut commands).is_err());
     let mut flood = vec![22, 3, 1, 0x3f, 0xff];
-    flood.resize(HANDSHAKE_BYTES_MAX + 1, 0);
+    flood.resize(handshake::BYTES_MAX + 1, 0);
     assert!(wire.deliver(&flood).is_err());
 }
 
@@ -298,7 +331,7 @@ fn files_that_do_not_fit_are_named() {
             key: key.as_bytes(),
         };
         Acceptor::new(
-            crate::Options::default(),
+            Options::default(),
             &crate::Material {
                 identity,
                 ..made.material()
@@ -312,4 +345,67 @@ fn files_that_do_not_fit_are_named() {
     assert!(of("nothing", &made.server_key).contains("certificate"));
     assert!(of(&made.server, "nothing").contains("private key"));
     assert!(of(&made.server, &other.server_key).contains("cannot be used"));
+}
+
+#[test]
+fn a_hello_in_many_records_a_large_request_and_key_updates_are_taken() {
+    let made = certificates();
+    let mut client = client_config(made.authority.as_bytes(), None).unwrap();
+    Arc::make_mut(&mut client).max_fragment_size = Some(300);
+    let mut wire = Wire::new(client, &made.acceptor(today()).unwrap(), Profile::Encrypted);
+    wire.piece = 1_000;
+    let line: Vec<u8> = (b'a'..=b'z').cycle().take(50_000).chain(*b"\n").collect();
+    for _ in 0..3 {
+        wire.client.writer().write_all(&line).unwrap();
+        wire.talk().unwrap();
+        assert_eq!(wire.read(), line);
+        wire.client.refresh_traffic_keys().unwrap();
+    }
+}
+
+#[test]
+fn the_key_exchange_follows_the_setting() {
+    use rustls::NamedGroup::X25519MLKEM768;
+    let made = certificates();
+    for (post_quantum, is_hybrid) in [(PostQuantum::Off, false), (PostQuantum::Required, true)] {
+        let options = Options {
+            post_quantum,
+            ..Options::default()
+        };
+        let server = Acceptor::new(options, &made.material(), today()).unwrap();
+        let client = client_config(made.authority.as_bytes(), None).unwrap();
+        let mut wire = Wire::new(client, &server, Profile::Encrypted);
+        wire.talk().unwrap();
+        assert_eq!(
+            wire.client.negotiated_key_exchange_group().unwrap().name() == X25519MLKEM768,
+            is_hybrid
+        );
+    }
+}
+
+#[test]
+fn an_open_session_is_verified_again_after_a_reload_and_at_its_expiry() {
+    let made = certificates();
+    let pem = format!("{}{}", made.client, made.client_key).into_bytes();
+    let own = Identity {
+        certificate: &pem,
+        key: &pem,
+    };
+    let client = client_config(made.authority.as_bytes(), Some(&own)).unwrap();
+    let server = made.acceptor(today()).unwrap();
+    let mut wire = Wire::new(client, &server, Profile::CertificateLogin);
+    wire.talk().unwrap();
+    assert_eq!(&*wire.commands.take_principal().unwrap().user, "CN=client");
+    server.reload(&made.material(), &[], today()).unwrap();
+    assert_eq!(wire.tick(today()), Ok(true));
+    assert_eq!(wire.tick(today()), Ok(false));
+    assert_eq!(wire.tick(today() * 2), Ok(true));
+    server
+        .reload(&certificates().material(), &[], today())
+        .unwrap();
+    assert!(wire.tick(today()).is_err());
+    assert_eq!(
+        wire.commands.take_events()[0].resource,
+        "certificate:CN=client"
+    );
 }

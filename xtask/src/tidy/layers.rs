@@ -39,7 +39,7 @@ const ARROWS: &[(&str, &str, &[&str])] = &[
 ];
 
 /// Heavy dependencies and the packages of the product that may name each: one. `perf` stands beside the product; its
-/// rulers measure what the ring can do without `shards`.
+/// rulers measure what the ring can do without `shards`, and the cipher without TLS.
 const QUARANTINED: &[(&str, &[&str])] = &[
     ("io-uring", &["shards", "rapidmq-perf"]),
     ("glommio", &["control"]),
@@ -47,7 +47,7 @@ const QUARANTINED: &[(&str, &[&str])] = &[
     ("tokio", &["gateway"]),
     ("hyper", &["gateway"]),
     ("rcgen", &["tls"]),
-    ("aws-lc-rs", &["crypto"]),
+    ("aws-lc-rs", &["crypto", "rapidmq-perf"]),
     ("tonic", &["gateway"]),
 ];
 

@@ -28,7 +28,7 @@ fn producer(depth: usize) -> (Producer, Link, TcpListener) {
         ..Load::default()
     };
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let link = Link::open(listener.local_addr().unwrap()).unwrap();
+    let link = Link::open(listener.local_addr().unwrap().into()).unwrap();
     let producer = Producer::new(&load, 0, vec![0], WINDOW.start).unwrap();
     (producer, link, listener)
 }

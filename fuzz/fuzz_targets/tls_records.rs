@@ -1,0 +1,9 @@
+//! Fuzz target: bytes for a TLS listener.
+//!
+//! Owns: the entry point for libFuzzer.
+//! Never: more than a call; the body is `rapidmq_fuzz::tls_records`, which a test replays too.
+//! Invariants: see the body.
+//! Source: reliability.md 4.3.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| rapidmq_fuzz::tls_records::run(data));
