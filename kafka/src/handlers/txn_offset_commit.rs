@@ -116,9 +116,10 @@ fn respond(
 fn code(outcome: Outcome, version: i16) -> Code {
     match outcome {
         Ok(Ok(())) => Code::None,
-        Ok(Err(GroupError::NotFound)) if version < FIRST_BY_ID => Code::IllegalGeneration,
-        // A producer has no other word for a reader that is behind.
-        Ok(Err(GroupError::StaleEpoch)) => Code::IllegalGeneration,
+        // Older producers know neither code.  spec: KIP-1319
+        Ok(Err(GroupError::NotFound | GroupError::StaleEpoch)) if version < FIRST_BY_ID => {
+            Code::IllegalGeneration
+        }
         Ok(Err(error)) => match error_map::group(error) {
             Code::TransactionAbortable if version < FIRST_WITH_ABORTABLE => Code::InvalidTxnState,
             code => code,

@@ -69,7 +69,7 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::broker("offsets.topic.replication.factor", Short, Some("1"), "Replicas of the offsets topic, as far as there are brokers.").checked(Check::Range(1, i16::MAX as i64)).stored(),
     KeyDef::broker("offsets.topic.segment.bytes", Int, Some("104857600"), "Bytes of a segment of the offsets topic.").checked(Check::int_from(1)).stored(),
     KeyDef::broker("process.roles", List, Some("broker,controller"), "What this process does."),
-    KeyDef::broker("producer.id.expiration.ms", Int, Some("86400000"), "How long an idle producer is remembered, milliseconds.").checked(Check::int_from(1)).stored().dynamic(),
+    KeyDef::broker("producer.id.expiration.ms", Int, Some("86400000"), "How long an idle producer is remembered, milliseconds. Without effect: it is always one day.").checked(Check::int_from(1)).stored().dynamic(),
     KeyDef::broker("rapidmq.clamp.replication.factor", Boolean, Some("false"), "Whether a replication factor above the number of brokers is lowered to it instead of refused."),
     KeyDef::broker("rapidmq.validate.compressed", Boolean, Some("false"), "Whether compressed batches are decompressed and checked record by record when produced."),
     KeyDef::broker("replica.alter.log.dirs.io.max.bytes.per.second", Long, Some("9223372036854775807"), "Bytes per second at which replicas move between directories. Without effect: there is one directory.").checked(Check::long_from(0)).stored().dynamic(),

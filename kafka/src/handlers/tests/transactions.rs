@@ -244,6 +244,8 @@ fn offsets_of_a_transaction_go_to_their_group_with_its_name() {
         }
         let not_found = if version < 6 { 22 } else { 69 };
         assert_eq!(ask(GroupError::NotFound), [not_found, 3]);
+        let stale = if version < 6 { 22 } else { 113 };
+        assert_eq!(ask(GroupError::StaleEpoch), [stale, 3]);
     }
 }
 
