@@ -8,7 +8,7 @@ import time
 import pytest
 
 from broker import Broker, wait_until
-from wire import Wire, text
+from wire import Wire, short, text
 
 FIND_COORDINATOR, JOIN, HEARTBEAT, SYNC, INIT_PRODUCER, LIST_TRANSACTIONS, CONSUMER_BEAT, STREAMS_BEAT = 10, 11, 12, 14, 22, 66, 68, 88
 LOADING, MEMBER_ID_REQUIRED = 14, 79
@@ -40,11 +40,6 @@ def ask(broker, key, version, bodies, connections=3):
     for wire in wires:
         wire.close()
     return answers
-
-
-def short(value):
-    """A compact string of less than 127 bytes."""
-    return bytes([len(value) + 1]) + value
 
 
 def code(answer, at):

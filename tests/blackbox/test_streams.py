@@ -3,16 +3,21 @@
 import collections
 import contextlib
 import json
+import ssl
+import subprocess
 import urllib.request
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from broker import Broker, wait_until
+from broker import Broker, binary, wait_until
 from clients import java, kafka_tool
+from wire import Wire, short, text
 
 WORDS = [f"word{number}" for number in range(12)]
 FLAGS = ["--set", "group.consumer-heartbeat-interval=200ms", "--set", "group.initial-rebalance-delay=0s"]
 PATIENCE = 180
+SASL_HANDSHAKE, SASL_AUTHENTICATE, STREAMS_BEAT = 17, 36, 88
+TOPIC_DENIED, GROUP_DENIED = 29, 30
 
 
 class Application:
@@ -100,7 +105,46 @@ def test_two_instances_count_exactly_once_over_kills_of_the_broker(tmp_path):
         app.producer.produce("lines", "poison", partition=0)
         assert app.producer.flush(PATIENCE) == 0
         assert [one.wait(PATIENCE) for one in (east, west)] == [3, 3]
+        # Instances that stop for an error do not leave their group. Short sessions spare the test 45 seconds.
+        broker.kill()
+        broker.flags += ["--set", "group.consumer-session-timeout=1s"]
+        broker.start()
         app.wait_for("Empty", 0)
         assert "words-seen-changelog" in broker.cli("topic", "list").stdout
         app.tool("streams.StreamsGroupCommand", "--delete", "--group", "words", "--delete-all-internal-topics")
         assert "words" not in broker.cli("topic", "list").stdout + broker.cli("group", "list").stdout
+
+
+def test_internal_topics_are_created_only_with_the_rights_of_the_member(tmp_path):
+    def admin(*args):
+        done = broker.cli(*args, "--authority", authority, "--as", "admin", "--password-file", broker.data / "admin-password")
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    def join():
+        """The error code and the whole answer, for a topology with the source lines and the changelog words-log."""
+        part = short(b"0") + b"\2" + short(b"lines") + b"\1\2" + short(b"words-log") + bytes(6) + b"\1\0\1\1\1\0"
+        topology = b"\1" + bytes(4) + b"\2" + part + b"\0"
+        wire.send(STREAMS_BEAT, 0, 0, b"\0" + short(b"words") + short(b"m") + bytes(14) + topology + b"\1\1\1\0\xff" + bytes(5))
+        answer = wire.receive()[1]
+        return answer[6], answer
+
+    subprocess.run([binary(), "certs", "dev", tmp_path / "certs"], check=True, capture_output=True)
+    authority, password = tmp_path / "certs" / "authority.pem", tmp_path / "password"
+    password.write_text("a password that is long enough")
+    with Broker(tmp_path / "data", flags=["--tls-certificate", str(tmp_path / "certs" / "broker.pem"), "--login"]) as broker:
+        admin("user", "create", "app", "--new-password-file", password)
+        admin("topic", "create", "lines")
+        wire = Wire.over(ssl.create_default_context(cafile=authority).wrap_socket(Wire(broker.address).socket, server_hostname="localhost"))
+        for key, version, body in ((SASL_HANDSHAKE, 1, text(b"PLAIN")), (SASL_AUTHENTICATE, 0, bytes(2) + text(b"\0app\0" + password.read_bytes()))):
+            wire.send(key, version, 0, body)
+            assert wire.receive()[1][:2] == bytes(2)
+        assert join()[0] == GROUP_DENIED
+        admin("acl", "allow", "app", "read", "group:words")
+        admin("acl", "allow", "app", "read", "topic:lines")
+        assert join()[0] == TOPIC_DENIED
+        admin("acl", "allow", "app", "describe", "topic:words-*")
+        wait_until("the status names the failure", lambda: b"Creating words-log failed" in join()[1])
+        assert "words-log" not in admin("topic", "list")
+        admin("acl", "allow", "app", "create", "topic:words-*")
+        wait_until("the topic is created", lambda: join()[0] == 0 and "words-log" in admin("topic", "list"))

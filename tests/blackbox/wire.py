@@ -54,3 +54,8 @@ class Wire:
 def text(value):
     """A classic string."""
     return struct.pack(">h", len(value)) + value
+
+
+def short(value):
+    """A compact string of less than 127 bytes."""
+    return bytes([len(value) + 1]) + value
