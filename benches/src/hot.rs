@@ -6,6 +6,7 @@
 //! Source: performance.md section 5 (in CI only what is repeatable).
 
 mod batches;
+mod guard;
 mod journal;
 mod session;
 mod shard;
@@ -79,6 +80,7 @@ const ALL: &[(&str, Make)] = &[
     }),
     ("shard-append-16-of-64-logs", || shard::spread(64)),
     ("shard-fetch-10-cached", shard::fetch),
+    ("guard-produce", guard::produce),
     ("kafka-produce-1k", session::produce),
     ("kafka-fetch-10k", session::fetch),
 ];

@@ -6,6 +6,7 @@
 //! Source: reliability.md 4.3.
 #![forbid(unsafe_code)]
 
+pub mod audit_log;
 pub mod batch;
 pub mod codec;
 pub mod configuration;

@@ -11,6 +11,7 @@ use std::path::Path;
 type Target = (&'static str, fn(&[u8]));
 
 const TARGETS: &[Target] = &[
+    ("audit_log", rapidmq_fuzz::audit_log::run),
     ("batch", rapidmq_fuzz::batch::run),
     ("codec", rapidmq_fuzz::codec::run),
     ("configuration", rapidmq_fuzz::configuration::run),

@@ -40,10 +40,10 @@ pub(super) const SPREAD: usize = 16;
 const FETCHED_OF: u64 = 200;
 const FETCHED_FROM: u64 = 190;
 
-struct Rig {
-    shard: Shard,
+pub(super) struct Rig {
+    pub(super) shard: Shard,
     sink: Sink,
-    now: Now,
+    pub(super) now: Now,
     image: Arc<Image>,
     ticket: u64,
     done: Vec<(IoId, IoOutcome)>,
@@ -52,7 +52,11 @@ struct Rig {
 
 impl Rig {
     /// A shard with one topic of so many partitions.
-    fn new(partitions: u32, configs: &[(&str, &str)]) -> Result<Self, HotError> {
+    pub(super) fn new(
+        broker: BrokerConfig,
+        partitions: u32,
+        configs: &[(&str, &str)],
+    ) -> Result<Self, HotError> {
         let now = start();
         let registration = MetadataCommand::RegisterBroker {
             broker: BrokerId::new(1),
@@ -68,7 +72,7 @@ impl Rig {
         let config = ShardConfig {
             shard: SHARD,
             shards: 1,
-            broker: Arc::new(BrokerConfig::default()),
+            broker: Arc::new(broker),
             seed: 1,
             secret: [1; 32],
         };
@@ -108,22 +112,26 @@ impl Rig {
     }
 
     /// One command and its reply.
-    fn ask(&mut self, command: Command) -> Result<Reply, HotError> {
+    pub(super) fn ask(&mut self, command: Command) -> Result<Reply, HotError> {
         self.send(command)?;
         self.settle()?;
         let reply = self.replies.pop();
         reply.ok_or_else(|| HotError::wrong("a command")(&"it has no reply"))
     }
 
-    fn send(&mut self, command: Command) -> Result<(), HotError> {
+    pub(super) fn origin(&mut self) -> Origin {
         self.ticket += 1;
-        let origin = Origin {
+        Origin {
             caller: Caller {
                 shard: SHARD,
                 connection: ConnectionId::new(1),
             },
             ticket: Ticket(self.ticket),
-        };
+        }
+    }
+
+    fn send(&mut self, command: Command) -> Result<(), HotError> {
+        let origin = self.origin();
         self.feed(Input::Command { origin, command })
     }
 
@@ -177,7 +185,7 @@ impl Rig {
         self.done.push(self.sink.swallow(io));
     }
 
-    fn apply(&mut self, command: &MetadataCommand) -> Result<MetadataResult, HotError> {
+    pub(super) fn apply(&mut self, command: &MetadataCommand) -> Result<MetadataResult, HotError> {
         let index = MetaIndex::new(self.image.index().get() + 1);
         let (image, result, changes) = StateMachine::apply(&self.image, index, command);
         self.image = Arc::new(image);
@@ -195,8 +203,8 @@ fn unexpected(what: &'static str, reply: &Reply) -> HotError {
     HotError::wrong(what)(&format!("{reply:?}"))
 }
 
-struct Appending {
-    rig: Rig,
+pub(super) struct Appending {
+    pub(super) rig: Rig,
     batch: BytesMut,
     info: BatchInfo,
 }
@@ -207,7 +215,10 @@ impl Appending {
     }
 
     fn over(partitions: u32, configs: &[(&str, &str)]) -> Result<Self, HotError> {
-        let rig = Rig::new(partitions, configs)?;
+        Self::on(Rig::new(BrokerConfig::default(), partitions, configs)?)
+    }
+
+    pub(super) fn on(rig: Rig) -> Result<Self, HotError> {
         let batch = batches::batch(1, rig.now.wall.as_millis())?;
         let info = batches::info(&batch)?;
         Ok(Self { rig, batch, info })
@@ -220,7 +231,7 @@ pub(super) fn append(configs: &[(&str, &str)]) -> Result<Box<dyn Hot>, HotError>
 }
 
 impl Appending {
-    fn command(&self, partition: u32) -> Command {
+    pub(super) fn command(&self, partition: u32) -> Command {
         Command::Partition(PartitionCommand::Append(Append {
             topic: TopicKey::Name(TOPIC.to_owned()),
             partition: PartitionId::new(partition),

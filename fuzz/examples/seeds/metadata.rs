@@ -1,5 +1,7 @@
 //! Metadata commands and images.
 
+use api::access::{Operation, Resource};
+use api::acl::Acl;
 use api::metadata::{ConfigChange, ConfigOp, ConfigResource};
 use api::quota::{Quota, QuotaEntity, Rate, Whom};
 use broker::metadata::codec::{encode_command, encode_image};
@@ -39,6 +41,14 @@ fn commands() -> Vec<(&'static str, MetadataCommand)> {
         },
         values: vec![(Quota::Produced, Rate::new(1_000.0)), (Quota::Work, None)],
     };
+    let owned = TopicSpec {
+        id: TopicId::from_bytes([8; 16]),
+        ..topic.clone()
+    };
+    let acls = vec![
+        Acl::membership("anna", "team"),
+        Acl::allow("Role:team", Operation::Read, Resource::Topic("t*")).with_star_as_prefix(),
+    ];
     vec![
         ("alter-quotas", MetadataCommand::AlterQuotas(vec![quota])),
         ("register", register),
@@ -50,6 +60,16 @@ fn commands() -> Vec<(&'static str, MetadataCommand)> {
         ("alter-configs", MetadataCommand::AlterConfigs(vec![change])),
         ("allocate", MetadataCommand::AllocateProducerIds(broker)),
         ("delete-topics", MetadataCommand::DeleteTopics(vec![id])),
+        (
+            "create-owned",
+            MetadataCommand::CreateOwnedTopics("anna".to_owned(), vec![owned]),
+        ),
+        (
+            "audit-head",
+            MetadataCommand::KeepAuditHead(broker, "{}".to_owned()),
+        ),
+        ("create-acls", MetadataCommand::CreateAcls(acls.clone())),
+        ("delete-acls", MetadataCommand::DeleteAcls(acls)),
     ]
 }
 

@@ -169,6 +169,17 @@ fn a_second_deny_that_does_not_match_does_not_undo_the_first() {
     assert!(!may(&anna(), &acls, Read, Topic("payroll")));
 }
 
+/// KAFKA-14265 and KAFKA-7702.
+#[test]
+fn a_prefix_of_one_letter_is_not_shadowed_by_longer_ones() {
+    let acls = [
+        allow(Read, "foobar*"),
+        allow(Read, "fooa*"),
+        deny(Read, "f*"),
+    ];
+    assert!(!may(&anna(), &acls, Read, Topic("foobar")));
+}
+
 #[test]
 fn a_name_that_a_client_sends_is_never_a_pattern() {
     let acls = [allow(Read, "orders"), Acl::membership("root", "admin")];

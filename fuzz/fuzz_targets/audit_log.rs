@@ -1,0 +1,9 @@
+//! Fuzz target: the check of an audit log.
+//!
+//! Owns: the entry point for libFuzzer.
+//! Never: more than a call; the body is `rapidmq_fuzz::audit_log`, which a test replays too.
+//! Invariants: see the body.
+//! Source: reliability.md 4.3.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| rapidmq_fuzz::audit_log::run(data));
