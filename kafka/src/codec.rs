@@ -28,8 +28,8 @@ pub(crate) use kafka_wire as message;
 pub(crate) use kafka_wire_core::{StrBytes, Uuid};
 
 use crate::limits::{
-    ARRAY_ELEMENTS_MAX, REQUEST_PARTITIONS_MAX, RESPONSE_BYTES_MAX, TAGGED_FIELDS_MAX,
-    TEXT_BYTES_MAX,
+    ARRAY_ELEMENTS_MAX, EXPANDED_BYTES_MAX, REQUEST_PARTITIONS_MAX, RESPONSE_BYTES_MAX,
+    TAGGED_FIELDS_MAX, TEXT_BYTES_MAX,
 };
 use crate::versions::Api;
 
@@ -85,6 +85,9 @@ pub(crate) enum WireError {
     /// More elements than one request may have.
     #[error("more than {REQUEST_PARTITIONS_MAX} elements")]
     TooMany,
+    /// Lists within lists, or a long name with many partitions.
+    #[error("the request has too many elements, or too long names for so many")]
+    Expands,
 }
 
 /// Why a response could not be written.
@@ -161,6 +164,19 @@ pub(crate) fn decode<T: KafkaRequest>(
     match tolerant::rewritten(&body, api, version) {
         Ok(body) => decode_strictly(body.into(), version, REPLACED_BYTES_MAX),
         Err(_) => Err(refused),
+    }
+}
+
+/// Refuses a body whose commands would take far more memory than it does.
+///
+/// # Errors
+/// [`WireError::Expands`]. Every other fault is left to [`decode`].
+pub(crate) fn check_expansion(body: &[u8], api: &Api, version: i16) -> Result<(), WireError> {
+    // A body cannot count for more than the square of its length.
+    let is_short = body.len() <= EXPANDED_BYTES_MAX.isqrt();
+    match is_short || tolerant::rewritten(body, api, version) != Err(WireError::Expands) {
+        true => Ok(()),
+        false => Err(WireError::Expands),
     }
 }
 

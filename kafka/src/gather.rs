@@ -127,8 +127,10 @@ impl Call<'_> {
     /// Decodes the body of a request.
     pub(crate) fn decode<T: KafkaRequest>(&self, request: Request) -> Result<T, SessionError> {
         let Exchange { api, version, .. } = self.exchange;
-        codec::decode(request.into_body(), api, version)
-            .map_err(|error| malformed(api, version, &error))
+        let body = request.into_body();
+        codec::check_expansion(&body, api, version)
+            .map_err(|error| malformed(api, version, &error))?;
+        codec::decode(body, api, version).map_err(|error| malformed(api, version, &error))
     }
 
     /// Encodes the response.

@@ -17,6 +17,12 @@ pub(crate) const SMALL_FRAME_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Elements of one array of a request: above `model::limits::TOPICS_MAX` and `PARTITIONS_PER_TOPIC_MAX`.
 pub(crate) const ARRAY_ELEMENTS_MAX: usize = 200_000;
 
+/// Bytes that an element of a list counts for, besides the name that it belongs to.
+pub(crate) const ELEMENT_BYTES: usize = 128;
+
+/// Bytes that the elements of all lists of one request may count for: 200,000 partitions of topics with the longest names.
+pub(crate) const EXPANDED_BYTES_MAX: usize = 80 * 1024 * 1024;
+
 /// Bytes of one text of a request. Kafka's limit in both regimes: what a 16-bit length can say.
 pub(crate) const TEXT_BYTES_MAX: usize = i16::MAX as usize;
 

@@ -56,6 +56,10 @@ impl TopicLabel {
     /// The same for a command.
     pub(crate) fn to_key(&self) -> TopicKey {
         match self {
+            // Each partition gets a copy. A name that is too long stays too long, and the response repeats the label.
+            Self::Name(name) if name.len() > TOPIC_NAME_BYTES_MAX => {
+                TopicKey::Name(name[..name.ceil_char_boundary(TOPIC_NAME_BYTES_MAX + 1)].to_owned())
+            }
             Self::Name(name) => TopicKey::Name(str::to_owned(name)),
             Self::Id(id) => TopicKey::Id(*id),
         }

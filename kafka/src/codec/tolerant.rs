@@ -10,12 +10,13 @@ use super::WireError;
 use super::layout::{self, Field, Kind};
 use super::read::Reader;
 use super::write::Writer;
+use crate::limits::{ELEMENT_BYTES, EXPANDED_BYTES_MAX};
 use crate::versions::Api;
 
 /// The body as a client would have written it that knows all rules.
 ///
 /// # Errors
-/// Kafka does not read it either.
+/// Kafka does not read it either, or [`WireError::Expands`].
 #[cold]
 pub(super) fn rewritten(body: &[u8], api: &Api, version: i16) -> Result<Vec<u8>, WireError> {
     let mut out = Vec::with_capacity(body.len());
@@ -31,6 +32,8 @@ pub(super) fn rewritten(body: &[u8], api: &Api, version: i16) -> Result<Vec<u8>,
         version,
         reader,
         writer,
+        name_bytes: 0,
+        expanded_bytes: 0,
     };
     rewriter.structure(layout::of(api.key))?;
     Ok(out)
@@ -41,15 +44,20 @@ struct Rewriter<'a> {
     version: i16,
     reader: Reader<'a>,
     writer: Writer<'a>,
+    /// The last text of the present structure. Handlers copy the name of a topic for each of its partitions.
+    name_bytes: usize,
+    expanded_bytes: usize,
 }
 
 impl Rewriter<'_> {
     fn structure(&mut self, fields: &[Field]) -> Result<(), WireError> {
+        let outer = std::mem::take(&mut self.name_bytes);
         for field in fields {
             if let Some(kind) = field.kind_in(self.version) {
                 self.field(kind)?;
             }
         }
+        self.name_bytes = outer;
         self.reader.end_struct()?;
         self.writer.end_struct();
         Ok(())
@@ -71,6 +79,7 @@ impl Rewriter<'_> {
                 if text.as_ref().is_some_and(|text| !self.writer.fits(text)) {
                     return Err(WireError::BadLength { at });
                 }
+                self.name_bytes = text.as_deref().map_or(0, str::len);
                 self.writer.nullable_string(text.as_deref());
             }
             Kind::Blob => match self.reader.nullable_bytes()? {
@@ -107,7 +116,12 @@ impl Rewriter<'_> {
             Some(count) => self.writer.length(count),
             None => self.writer.null_array(),
         }
-        Ok(count.unwrap_or(0))
+        let count = count.unwrap_or(0);
+        self.expanded_bytes += count * (ELEMENT_BYTES + self.name_bytes);
+        if self.expanded_bytes > EXPANDED_BYTES_MAX {
+            return Err(WireError::Expands);
+        }
+        Ok(count)
     }
 }
 

@@ -47,9 +47,10 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
                 let code = if is_new { code } else { code.without_fenced() };
                 respond(call, topics, |_| code)
             }
-            Reply::Transaction(TransactionReply::Missing(missing)) => {
+            Reply::Transaction(TransactionReply::Missing(mut missing)) => {
+                missing.sort_unstable();
                 respond(call, topics, |partition| {
-                    match missing.contains(partition) {
+                    match missing.binary_search(partition).is_ok() {
                         true => Code::UnknownTopicOrPartition,
                         false => Code::OperationNotAttempted,
                     }

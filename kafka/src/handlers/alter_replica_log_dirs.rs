@@ -23,7 +23,11 @@ use crate::gather::{Call, Step};
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
     let body: AlterReplicaLogDirsRequest = call.decode(request)?;
     let denial = call.denial(Operation::Alter).map(|denial| denial.code);
-    let topics = body.dirs.iter().flat_map(|dir| &dir.topics).filter(|_| denial.is_none());
+    let topics = body
+        .dirs
+        .iter()
+        .flat_map(|dir| &dir.topics)
+        .filter(|_| denial.is_none());
     let names = topics.map(|topic| values::by_name(&topic.name)).collect();
     Ok(described::ask(
         call,

@@ -6,6 +6,8 @@
 //! is listed.
 //! Source: kafka.md 1.4; KIP-1000, KIP-1142 (1); answers of Apache Kafka 4.4.
 
+use std::collections::BTreeSet;
+
 use api::access::Operation;
 use api::error::MetadataError;
 use api::metadata::{ConfigResource as Named, MetadataView, TopicFilter};
@@ -39,7 +41,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     let kinds = match (call.version(), body.resource_types.as_slice()) {
         (0, _) => vec![CLIENT_METRICS],
         (_, []) => KINDS.to_vec(),
-        (_, kinds) => kinds.to_vec(),
+        (_, kinds) => Vec::from_iter(BTreeSet::from_iter(kinds.iter().copied())),
     };
     if !kinds.iter().all(|kind| KINDS.contains(kind)) {
         let error_code = Code::UnsupportedVersion.to_wire();

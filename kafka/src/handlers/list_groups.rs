@@ -5,6 +5,8 @@
 //! Invariants: groups are listed by id, whichever shard answered first.
 //! Source: kafka.md 4.8; KIP-518 (4), KIP-848 (5).
 
+use std::collections::BTreeSet;
+
 use api::error::GroupError;
 use api::group::GroupListing;
 use api::{CoordinatorCommand, CoordinatorReply, Reply, SessionError};
@@ -34,7 +36,8 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         let response = match outcomes.into_iter().collect::<Result<Vec<_>, _>>() {
             Ok(groups) => {
                 let mut groups: Vec<_> = groups.into_iter().flatten().collect();
-                groups.retain(|group| is_wanted(&body, group));
+                let (states, kinds) = (filter(&body.states_filter), filter(&body.types_filter));
+                groups.retain(|group| states(group.state.name()) && kinds(group.kind.name()));
                 groups.sort_by(|left, right| left.group.cmp(&right.group));
                 let groups = groups.into_iter().map(entry).collect();
                 build!(ListGroupsResponse { groups })
@@ -57,14 +60,9 @@ fn take(reply: Reply) -> Option<Outcome> {
 }
 
 // No filter means any; names are compared without regard to case, as Kafka does.
-fn is_wanted(body: &ListGroupsRequest, group: &GroupListing) -> bool {
-    let passes = |filter: &[StrBytes], name: &str| {
-        filter.is_empty()
-            || filter
-                .iter()
-                .any(|wanted| wanted.eq_ignore_ascii_case(name))
-    };
-    passes(&body.states_filter, group.state.name()) && passes(&body.types_filter, group.kind.name())
+fn filter(names: &[StrBytes]) -> impl Fn(&str) -> bool {
+    let wanted: BTreeSet<String> = names.iter().map(|name| name.to_ascii_lowercase()).collect();
+    move |name| wanted.is_empty() || wanted.contains(&name.to_ascii_lowercase())
 }
 
 fn entry(group: GroupListing) -> ListedGroup {

@@ -54,7 +54,8 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         });
         return call.respond(&none).map(Step::Done);
     }
-    body.state_filters = known;
+    body.state_filters = values::distinct(known);
+    body.producer_id_filters.sort_unstable();
     let mut fan = FanOut::new();
     for shard in 0..call.context.shards {
         let shard = ShardId::new(shard);
@@ -119,7 +120,7 @@ fn is_wanted(body: &ListTransactionsRequest, one: &TransactionListing, now: Time
         || states
             .iter()
             .any(|state| state.as_str() == one.state.name()))
-        && (producers.is_empty() || producers.contains(&producer))
+        && (producers.is_empty() || producers.binary_search(&producer).is_ok())
         && (body.duration_filter < 0 || is_old())
 }
 

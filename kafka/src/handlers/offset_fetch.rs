@@ -48,7 +48,11 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         call.send(u32::try_from(place).unwrap_or(u32::MAX), command);
     }
     let answers = groups.iter().map(|_| None).collect();
-    let mut lookup = Lookup { groups, answers };
+    let mut lookup = Lookup {
+        waiting: groups.len(),
+        groups,
+        answers,
+    };
     if lookup.groups.is_empty() {
         return lookup.respond(call, &Names::new()).map(Step::Done);
     }
@@ -104,6 +108,7 @@ fn topic_key(topic: &OffsetFetchRequestTopics, version: i16) -> TopicKey {
 struct Lookup {
     groups: Vec<OffsetFetchRequestGroup>,
     answers: Vec<Option<Answer>>,
+    waiting: usize,
 }
 
 impl Gather for Lookup {
@@ -135,7 +140,8 @@ impl Lookup {
             return Err(call.unexpected());
         };
         *place = Some(answer);
-        if self.answers.iter().any(Option::is_none) {
+        self.waiting -= 1;
+        if self.waiting > 0 {
             return Ok(None);
         }
         let unnamed = self.unnamed(call.version());

@@ -23,6 +23,7 @@ use model::ids::BrokerId;
 use model::offset::Offset;
 
 use crate::codec::build;
+use crate::codec::names::TopicLabel;
 use crate::conversation::{Conversation, text};
 use crate::limits::DESCRIBED_ELEMENTS_MAX;
 
@@ -173,4 +174,26 @@ fn a_request_creates_so_many_topics_and_refuses_the_rest() {
     });
     let codes: Vec<i16> = response.topics.iter().map(|one| one.error_code).collect();
     assert_eq!(codes[DESCRIBED_ELEMENTS_MAX - 1..], [7, 44]);
+}
+
+#[test]
+fn a_long_name_is_not_copied_for_thousands_of_partitions() {
+    let commands = |name_bytes| {
+        let topic = build!(OffsetFetchRequestTopics {
+            name: text(&"t".repeat(name_bytes)),
+            partition_indexes: (0..3_000).collect(),
+        });
+        let groups = vec![build!(OffsetFetchRequestGroup {
+            topics: Some(vec![topic])
+        })];
+        let mut conversation = Conversation::new();
+        let (_, frame) = conversation.frame(&build!(OffsetFetchRequest { groups }), 8);
+        (
+            conversation.feed(&frame).is_ok(),
+            conversation.commands().len(),
+        )
+    };
+    assert_eq!([249, 32_000].map(commands), [(true, 1), (false, 0)]);
+    let label = TopicLabel::Name("ä".repeat(16_000).into());
+    assert_eq!(label.to_key(), name(&"ä".repeat(125)));
 }
