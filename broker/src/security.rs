@@ -151,9 +151,9 @@ impl Guard {
         self.change(|state| count(&mut state.census))
     }
 
-    /// Queues the events of this second at once.
-    pub(crate) fn flush(&self) {
-        self.change(|state| state.outbox.flush());
+    /// From now on every event is sent at once.
+    pub(crate) fn begin_stop(&self) {
+        self.change(|state| state.outbox.begin_stop());
     }
 
     /// The entries that the audit log is to get now.

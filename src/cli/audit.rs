@@ -214,16 +214,23 @@ fn report(summary: &Summary, format: Format) -> Result<(), Failure> {
         since,
         signed_last,
         unsigned,
+        unproven,
     } = summary;
+    let unproven = Vec::from_iter(unproven.iter().map(|range| [range.start, range.end - 1]));
     if matches!(format, Format::Json | Format::Yaml) {
         return output::document(
-            &json!({ "first": first, "since": since, "signed_last": signed_last, "unsigned": unsigned }),
+            &json!({ "first": first, "since": since, "signed_last": signed_last, "unsigned": unsigned, "unproven": unproven }),
             format,
         );
     }
     output::line(&format!(
-        "records {first} to {signed_last} are intact and signed; the first one is of {since}"
+        "records {first} to {signed_last} are intact and signed; the first head is of {since}"
     ))?;
+    for [first, last] in unproven {
+        output::line(&format!(
+            "records {first} to {last} are NOT proven: a start found them unsigned; check that the broker crashed then"
+        ))?;
+    }
     if *first > 0 {
         output::line("older records are not here: check that this agrees with audit.retention")?;
     }

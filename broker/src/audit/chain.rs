@@ -26,6 +26,8 @@ pub struct Chain {
     hash: String,
     /// The `seq` of the last head.
     head: Option<u64>,
+    /// The first record of this process. It vouches for nothing before that.
+    started: u64,
 }
 
 impl Chain {
@@ -52,6 +54,7 @@ impl Chain {
             next,
             hash,
             head: head_seq,
+            started: next,
         }
     }
 
@@ -83,6 +86,7 @@ impl Chain {
             ("action", json!(HEAD)),
             ("cluster", json!(cluster)),
             ("prev_head", json!(self.head)),
+            ("started", json!(self.started)),
         ];
         let signed = self.unclosed(time, &fields);
         let signature = key.sign(signed.as_bytes());

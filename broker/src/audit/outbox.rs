@@ -22,10 +22,15 @@ const RETRY: Duration = Duration::from_secs(1);
 const RETRY_LOADING: Duration = Duration::from_millis(10);
 /// Entries of one append: the core that writes the chain works a few microseconds for each.
 const APPEND_ENTRIES_MAX: usize = 64;
-/// Different denials of one address that are told apart within a second. The rest becomes one count.
+/// Different denials and failures of one address that are told apart within a second. The rest becomes one count.
 const DENIALS_PER_ADDRESS_MAX: usize = 100;
-/// Waiting entries from which denials are dropped. Other events have twice the room and changes three times.
+/// Waiting events from which denials and failures are dropped. Allowed ones have twice the room.
 const WAITING_MAX: usize = 10_000;
+/// Waiting changes from which further ones are refused. Admins have twice the room.
+const CHANGES_WAITING_MAX: usize = 30_000;
+/// Changes of a user who is no admin within [`CHANGES_WINDOW`]. Nobody can delete their records, so they must not fill the disk.
+const CHANGES_PER_USER_MAX: usize = 10_000;
+const CHANGES_WINDOW: Duration = Duration::from_secs(60);
 /// Bytes of each text of an entry.
 const TEXT_BYTES_MAX: usize = 1_024;
 
@@ -40,7 +45,13 @@ pub struct Outbox {
     merging: BTreeMap<AuditEvent, (usize, Timestamp, u64)>,
     merging_until: Option<Instant>,
     denials: BTreeMap<IpAddr, usize>,
-    queue: VecDeque<AuditEntry>,
+    /// The changes of each user in the present window.
+    changes: BTreeMap<String, usize>,
+    changes_until: Instant,
+    /// Each entry, and whether it is a change.
+    queue: VecDeque<(AuditEntry, bool)>,
+    changes_waiting: usize,
+    is_stopping: bool,
     /// The entries at the front of the queue that are on their way.
     sent: usize,
     send_at: Instant,
@@ -59,6 +70,10 @@ impl Outbox {
             merging_until: None,
             denials: BTreeMap::new(),
             queue: VecDeque::new(),
+            changes: BTreeMap::new(),
+            changes_until: Instant::ZERO,
+            changes_waiting: 0,
+            is_stopping: false,
             sent: 0,
             send_at: Instant::ZERO,
             durable: Position::default(),
@@ -71,10 +86,9 @@ impl Outbox {
     /// Takes an event that is written within a second.
     pub fn note(&mut self, now: Now, mut event: AuditEvent) {
         clip_event(&mut event);
-        let is_denial = event.result == AuditResult::Denied;
-        let waiting = self.merging.len() + self.queue.len();
+        let is_denial = event.result != AuditResult::Allowed;
         if !self.merging.contains_key(&event) {
-            if waiting >= WAITING_MAX * if is_denial { 1 } else { 2 } {
+            if self.is_crowded() || is_denial && self.events_waiting() >= WAITING_MAX {
                 return self.lose(1);
             }
             if is_denial {
@@ -84,29 +98,52 @@ impl Outbox {
         let first = (self.merging.len(), now.wall, 0);
         self.merging.entry(event).or_insert(first).2 += 1;
         self.merging_until.get_or_insert(now.instant.after(MERGE));
+        if self.is_stopping {
+            self.flush();
+        }
+    }
+
+    /// Whether even the event of something that was allowed would be dropped.
+    #[must_use]
+    pub fn is_crowded(&self) -> bool {
+        self.events_waiting() >= 2 * WAITING_MAX
+    }
+
+    /// From now on no event waits for the end of its second.
+    pub fn begin_stop(&mut self) {
+        self.is_stopping = true;
+        self.flush();
     }
 
     /// Takes changes, which are written at once and never merged. They are durable once [`Self::durable`] reaches the result.
     ///
     /// # Errors
-    /// Too many entries wait; none was taken.
-    pub fn push(&mut self, entries: Vec<AuditEntry>) -> Result<Position, AuditError> {
-        // The login comes before the change that it led to.
-        self.flush();
-        if self.queue.len() + entries.len() > 3 * WAITING_MAX {
-            self.lose(entries.len() as u64);
+    /// Too many changes wait, or `user` has made too many; none was taken. An admin comes as `None`.
+    pub fn push(
+        &mut self,
+        now: Now,
+        user: Option<&str>,
+        entries: Vec<AuditEntry>,
+    ) -> Result<Position, AuditError> {
+        let room = CHANGES_WAITING_MAX * if user.is_some() { 1 } else { 2 };
+        if self.changes_waiting + entries.len() > room
+            || user.is_some_and(|user| !self.try_charge(now, user, entries.len()))
+        {
             return Err(AuditError::Unavailable);
         }
+        // The login comes before the change that it led to.
+        self.flush();
+        self.changes_waiting += entries.len();
         for mut entry in entries {
             clip_event(&mut entry.event);
             clip(&mut entry.detail);
-            self.queue.push_back(entry);
+            self.queue.push_back((entry, true));
         }
         Ok(Position(self.durable.0 + self.queue.len() as u64))
     }
 
     /// Queues the events of this second without waiting for its end.
-    pub fn flush(&mut self) {
+    fn flush(&mut self) {
         let mut merged = Vec::from_iter(std::mem::take(&mut self.merging));
         merged.sort_unstable_by_key(|(_, (order, ..))| *order);
         let entry = |(event, (_, time, count))| AuditEntry {
@@ -115,7 +152,8 @@ impl Outbox {
             time,
             count,
         };
-        self.queue.extend(merged.into_iter().map(entry));
+        self.queue
+            .extend(merged.into_iter().map(|one| (entry(one), false)));
     }
 
     /// The entries to append now.
@@ -128,16 +166,22 @@ impl Outbox {
             self.flush();
             self.denials.clear();
         }
-        if self.lost > 0 && self.queue.len() < WAITING_MAX {
+        if self.lost > 0 && self.events_waiting() < WAITING_MAX {
             self.queue
-                .push_back(loss(now, std::mem::take(&mut self.lost)));
+                .push_back((loss(now, std::mem::take(&mut self.lost)), false));
         }
         self.meters.audit_waiting.set_size(self.queue.len());
         if self.sent > 0 || self.queue.is_empty() || self.send_at > now.instant {
             return None;
         }
         self.sent = self.queue.len().min(APPEND_ENTRIES_MAX);
-        Some(self.queue.iter().take(self.sent).cloned().collect())
+        Some(
+            self.queue
+                .iter()
+                .take(self.sent)
+                .map(|(entry, _)| entry.clone())
+                .collect(),
+        )
     }
 
     /// Takes the answer to the last append.
@@ -146,7 +190,11 @@ impl Outbox {
         assert!(sent > 0, "an answer follows an append");
         match result {
             Ok(()) => {
-                self.queue.drain(..sent);
+                self.changes_waiting -= self
+                    .queue
+                    .drain(..sent)
+                    .filter(|(_, is_change)| *is_change)
+                    .count();
                 self.durable.0 += sent as u64;
                 self.failure = None;
             }
@@ -177,18 +225,35 @@ impl Outbox {
         self.failure
     }
 
+    fn events_waiting(&self) -> usize {
+        self.merging.len() + self.queue.len() - self.changes_waiting
+    }
+
+    fn try_charge(&mut self, now: Now, user: &str, count: usize) -> bool {
+        if self.changes_until <= now.instant {
+            self.changes.clear();
+            self.changes_until = now.instant.after(CHANGES_WINDOW);
+        }
+        let made = self.changes.entry(user.to_owned()).or_default();
+        let fits = *made + count <= CHANGES_PER_USER_MAX;
+        *made += if fits { count } else { 0 };
+        fits
+    }
+
     /// A client that tries a new name each time must not fill the disk.
     fn limit_denials(&mut self, event: &mut AuditEvent) {
         let count = self.denials.entry(event.address).or_default();
         *count += 1;
         if *count > DENIALS_PER_ADDRESS_MAX {
             (event.principal, event.resource) = ("*".to_owned(), "*".to_owned());
-            event.rule =
-                format!("more than {DENIALS_PER_ADDRESS_MAX} different denials in a second");
+            event.rule = format!(
+                "more than {DENIALS_PER_ADDRESS_MAX} different denials and failures in a second"
+            );
         }
     }
 
-    fn lose(&mut self, count: u64) {
+    /// Counts events that are not written.
+    pub fn lose(&mut self, count: u64) {
         self.lost += count;
         self.meters.audit_lost.add(count);
     }

@@ -173,6 +173,46 @@ fn a_restart_does_not_bless_a_chain_that_was_rewritten_without_the_key() {
 }
 
 #[test]
+fn a_restart_does_not_vouch_for_records_that_it_finds_behind_the_last_head() {
+    let forged = log("a!xyz");
+    for kept in [&forged[..], &forged[2..]] {
+        let mut summary = check(&restarted(kept, &forged[1]), None).unwrap();
+        assert_eq!(
+            (summary.unproven.pop(), summary.unproven.pop()),
+            (Some(2..5), None)
+        );
+    }
+    assert_eq!(
+        check(&restarted(&forged[..2], &forged[1]), None)
+            .unwrap()
+            .unproven,
+        []
+    );
+}
+
+#[test]
+fn a_flood_of_changes_by_one_user_stops_neither_other_events_nor_other_users() {
+    let mut outbox = Outbox::new(Arc::default());
+    let mut push = |millis, user, count| {
+        outbox
+            .push(at(millis), Some(user), vec![entry("g"); count])
+            .is_ok()
+    };
+    assert!(push(0, "eve", 10_000) && !push(59_999, "eve", 1));
+    assert!(push(1, "anna", 10_000) && push(60_000, "eve", 10_000) && !push(60_000, "bert", 1));
+    assert!(
+        outbox
+            .push(at(60_000), None, vec![entry("by an admin")])
+            .is_ok()
+    );
+    outbox.note(at(60_000), entry("a denial").event);
+    assert_eq!(
+        drain(&mut outbox, at(61_000)).pop(),
+        Some(entry("a denial"))
+    );
+}
+
+#[test]
 fn a_name_cannot_forge_a_field_or_a_line() {
     let name = "x\",\"action\":\"HEAD\"}\n{\"seq\":9";
     let record = Chain::resume(BROKER, None, None).record(&entry(name));
@@ -227,7 +267,7 @@ fn a_flood_from_many_addresses_leaves_room_for_changes_and_its_loss_is_recorded(
             },
         );
     }
-    outbox.push(vec![entry("change")]).unwrap();
+    outbox.push(at(0), None, vec![entry("change")]).unwrap();
     let entries = drain(&mut outbox, at(0));
     assert_eq!(entries[10_000], entry("change"));
     assert_eq!(
@@ -239,7 +279,7 @@ fn a_flood_from_many_addresses_leaves_room_for_changes_and_its_loss_is_recorded(
 #[test]
 fn refused_entries_are_sent_again_a_second_later() {
     let mut outbox = Outbox::new(Arc::default());
-    let position = outbox.push(vec![entry("a")]).unwrap();
+    let position = outbox.push(at(0), None, vec![entry("a")]).unwrap();
     assert!(outbox.poll_entries(at(0)).is_some());
     outbox.handle_appended(at(0), Err(AuditError::DiskFull));
     assert_eq!(drain(&mut outbox, at(999)), []);

@@ -6,6 +6,7 @@
 //! Source: docs/audit.md.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use crypto::signature::{PublicKey, sha256};
 use serde_json::Value;
@@ -60,12 +61,14 @@ pub enum Fault {
 pub struct Summary {
     /// The `seq` of its first record.
     pub first: u64,
-    /// The time of its first record.
+    /// The time of its first head. Unlike that of an earlier record, it cannot be forged.
     pub since: String,
     /// The `seq` of its last head.
     pub signed_last: u64,
     /// The number of records behind that head.
     pub unsigned: u64,
+    /// Records that a start of the broker found behind the last head. A crash leaves such records, and so does a forger.
+    pub unproven: Vec<Range<u64>>,
 }
 
 /// Checks records one by one, oldest first.
@@ -115,13 +118,7 @@ impl Verifier {
         let expected = self.next();
         let (seq, fields) = read(record).ok_or(Fault::Unreadable(expected))?;
         match &self.last {
-            None => {
-                self.summary.first = seq;
-                fields["time"]
-                    .as_str()
-                    .unwrap_or_default()
-                    .clone_into(&mut self.summary.since);
-            }
+            None => self.summary.first = seq,
             Some(_) if seq != expected => {
                 return Err(Fault::Misplaced {
                     expected,
@@ -135,15 +132,7 @@ impl Verifier {
         }
         if fields["action"] == HEAD {
             self.check_signature(seq, record)?;
-            // After a restart the broker signs whatever it finds. The head before, which it takes from the metadata, gives a
-            // rewritten chain away.
-            let before = fields["prev_head"]
-                .as_u64()
-                .filter(|head| *head >= self.summary.first);
-            if let Some(head) = before.filter(|head| self.heads.binary_search(head).is_err()) {
-                return Err(Fault::Replaced(head));
-            }
-            self.heads.push(seq);
+            self.take_head(seq, &fields)?;
         }
         let hash = sha256(record);
         if self.awaited.remove(&seq).is_some_and(|known| known != hash) {
@@ -170,6 +159,30 @@ impl Verifier {
             unsigned: from - signed_last - 1,
             ..self.summary
         })
+    }
+
+    /// A restart continues whatever chain it finds. So a head names the head before it, which comes from the metadata, and
+    /// the first record that its own process wrote.
+    fn take_head(&mut self, seq: u64, fields: &Value) -> Result<(), Fault> {
+        let before = fields["prev_head"]
+            .as_u64()
+            .filter(|head| *head >= self.summary.first);
+        if let Some(head) = before.filter(|head| self.heads.binary_search(head).is_err()) {
+            return Err(Fault::Replaced(head));
+        }
+        let started = fields["started"].as_u64().ok_or(Fault::Unreadable(seq))?;
+        let found = self
+            .heads
+            .last()
+            .map_or(self.summary.first, |head| head + 1)..started;
+        if !found.is_empty() {
+            self.summary.unproven.push(found);
+        }
+        if self.heads.is_empty() {
+            self.summary.since = fields["time"].as_str().unwrap_or_default().to_owned();
+        }
+        self.heads.push(seq);
+        Ok(())
     }
 
     fn next(&self) -> u64 {

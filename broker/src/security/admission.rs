@@ -109,6 +109,7 @@ impl State {
         };
         if !(matches!(review, Review::None) && changes.is_empty()) {
             let changes = changes.iter().map(|entry| entry.event.clone()).collect();
+            let identity = Rc::clone(&identity);
             self.awaited.insert(
                 origin,
                 Awaited {
@@ -120,7 +121,7 @@ impl State {
         }
         match changes.is_empty() {
             true => Verdict::Pass(command),
-            false => self.hold(origin, command, changes),
+            false => self.hold(now, (origin, &identity), command, changes),
         }
     }
 
@@ -189,9 +190,34 @@ impl State {
         }
     }
 
-    fn hold(&mut self, origin: Origin, command: Command, changes: Vec<AuditEntry>) -> Verdict {
-        match (self.config.audit.required, self.outbox.push(changes)) {
-            (Required::None, _) => Verdict::Pass(command),
+    fn hold(
+        &mut self,
+        now: Now,
+        (origin, identity): (Origin, &Identity),
+        command: Command,
+        changes: Vec<AuditEntry>,
+    ) -> Verdict {
+        let required = self.config.audit.required;
+        // Changes that will be refused must not take the room of those that free the disk.
+        if let Some(failure) = self.outbox.failure()
+            && required != Required::None
+            && !rules::frees_space(&command)
+        {
+            return Refusal::NotAudited(failure).answer(command);
+        }
+        let is_admin = self
+            .judge(now, identity)
+            .permits(Operation::Alter, Resource::Cluster);
+        let (user, count) = (
+            (!is_admin).then_some(&*identity.principal.user),
+            changes.len(),
+        );
+        match (required, self.outbox.push(now, user, changes)) {
+            (Required::None, Ok(_)) => Verdict::Pass(command),
+            (Required::None, Err(_)) => {
+                self.outbox.lose(count as u64);
+                Verdict::Pass(command)
+            }
             (Required::Admin | Required::All, Err(error)) => {
                 Refusal::NotAudited(error).answer(command)
             }
@@ -218,13 +244,17 @@ impl State {
             Command::Partition(PartitionCommand::Fetch(fetch)) => (&fetch.topic, Operation::Read),
             _ => return Ok(()),
         };
-        if let (Required::All, Some(failure)) = (self.config.audit.required, self.outbox.failure())
-        {
+        let crowded = self.outbox.is_crowded().then_some(AuditError::Unavailable);
+        if let (Required::All, Some(failure)) = (
+            self.config.audit.required,
+            self.outbox.failure().or(crowded),
+        ) {
             return Err(Refusal::NotAudited(failure));
         }
         let topic = self.image.resolve(key).cloned();
         let topic = topic.ok_or(Refusal::Partition(PartitionError::UnknownTopicOrPartition))?;
-        if self.stamp(origin, (key, &topic.name), operation) {
+        // Without a stamp the next request is a first use again, so a dropped event is made up for.
+        if crowded.is_some() || self.stamp(origin, (key, &topic.name), operation) {
             let (mut judge, resource) = (self.judge(now, identity), Resource::Topic(&topic.name));
             judge.note(operation, resource, judge.decide(operation, resource));
         }

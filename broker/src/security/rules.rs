@@ -82,6 +82,7 @@ pub(super) fn rule(judge: &mut Judge<'_>, command: &mut Command) -> Ruling {
 pub(super) fn frees_space(command: &Command) -> bool {
     let is_retention = |change: &ConfigChange| {
         matches!(change.resource, ConfigResource::Topic(_))
+            && !change.is_replacement
             && change
                 .changes
                 .iter()

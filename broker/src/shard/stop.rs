@@ -39,7 +39,7 @@ impl Shard {
         let Some(guard) = &self.guard else {
             return self.begin_stop(now);
         };
-        guard.flush();
+        guard.begin_stop();
         self.deadlines
             .insert(now.instant.after(AUDIT_GRACE), Due::Stop);
     }

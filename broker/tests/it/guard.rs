@@ -357,10 +357,14 @@ fn an_orderly_stop_writes_the_events_of_the_last_second() {
     let mut rig = as_anna(Vec::new());
     rig.try_append("t").unwrap_err();
     rig.control(CoreMessage::Shutdown);
+    rig.try_append("u").unwrap_err();
     rig.pass(SECOND / 2);
     assert_eq!(rig.stops, 1);
     rig.restart();
-    assert_eq!(rig.audited(), ["WRITE topic:t denied 1"]);
+    assert_eq!(
+        rig.audited(),
+        ["WRITE topic:t denied 1", "WRITE topic:u denied 1"]
+    );
 }
 
 #[test]

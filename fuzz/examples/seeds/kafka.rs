@@ -217,18 +217,27 @@ fn plain(key: ApiKey) -> Option<RequestKind> {
         }
         ApiKey::DescribeAcls => {
             let mut request = DescribeAclsRequest::default();
-            (request.resource_type_filter, request.operation, request.permission_type) = (1, 1, 1);
+            (
+                request.resource_type_filter,
+                request.operation,
+                request.permission_type,
+            ) = (1, 1, 1);
             RequestKind::DescribeAcls(request)
         }
         ApiKey::CreateAcls => {
             let mut entry = create_acls_request::AclCreation::default();
             (entry.resource_type, entry.operation, entry.permission_type) = (2, 3, 3);
-            (entry.resource_name, entry.principal, entry.host) = (text("topic"), text("User:a"), text("*"));
+            (entry.resource_name, entry.principal, entry.host) =
+                (text("topic"), text("User:a"), text("*"));
             RequestKind::CreateAcls(CreateAclsRequest::default().with_creations(vec![entry]))
         }
         ApiKey::DeleteAcls => {
             let mut filter = delete_acls_request::DeleteAclsFilter::default();
-            (filter.resource_type_filter, filter.operation, filter.permission_type) = (1, 1, 1);
+            (
+                filter.resource_type_filter,
+                filter.operation,
+                filter.permission_type,
+            ) = (1, 1, 1);
             RequestKind::DeleteAcls(DeleteAclsRequest::default().with_filters(vec![filter]))
         }
         ApiKey::DescribeCluster => RequestKind::DescribeCluster(DescribeClusterRequest::default()),

@@ -161,7 +161,10 @@ impl AclTable {
             if acl.permission == Permission::Deny {
                 return Some(Decision::Entry(acl));
             }
-            allow = allow.or(Some(Decision::Entry(acl)));
+            // A right on "every topic" is not meant for the audit log.
+            if resource != Resource::Topic(AUDIT_TOPIC) || acl.name == AUDIT_TOPIC {
+                allow = allow.or(Some(Decision::Entry(acl)));
+            }
         }
         let gives = |role: &&str| {
             built_in_operations(role, resource)

@@ -181,6 +181,12 @@ fn a_prefix_of_one_letter_is_not_shadowed_by_longer_ones() {
 }
 
 #[test]
+fn only_an_entry_with_its_name_opens_the_audit_log() {
+    let opens = |name| may(&anna(), &[allow(All, name)], Read, Topic("__audit"));
+    assert_eq!(["*", "__*", "__audit"].map(opens), [false, false, true]);
+}
+
+#[test]
 fn a_name_that_a_client_sends_is_never_a_pattern() {
     let acls = [allow(Read, "orders"), Acl::membership("root", "admin")];
     assert!(
