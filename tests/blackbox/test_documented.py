@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from broker import ROOT, binary
+from broker import ROOT, binary, wait_until
 from documents import commands
 from network import Network
 from plain import Plain
@@ -54,6 +54,7 @@ def guarded(tmp_path_factory):
     start = next(words for words in STARTS if "--login" in words)
     with Network() as network, Plain(home, *start[1:], network=network) as broker:
         broker.serves()
+        wait_until("the audit log is signed", lambda: broker.cli("audit", "head", *access(start)).returncode == 0)
         yield broker
 
 
@@ -91,6 +92,8 @@ def brief(words):
 
 @pytest.mark.parametrize("words", OTHERS, ids=shlex.join)
 def test_a_documented_command_works_beside_a_broker(request, words):
+    if words[1] in ("acl", "role", "audit") and len(words) > 2 and "--authority" not in words:
+        words = words + access(["--login"])  # Their pages speak of a context that has these.
     is_guarded = "--authority" in words or words[1:3] == ["certs", "reload"]
     running = request.getfixturevalue("guarded" if is_guarded else "running")
     assert running.cli("produce", "hello", "one", "two", *access(["--login"] if is_guarded else [])).returncode == 0
