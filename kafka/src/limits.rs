@@ -60,6 +60,13 @@ pub(crate) const GLANCE_BYTES_BASE: usize = 4 * 1024 * 1024;
 /// client that went away keep their room. An early empty answer is legal; the client asks again.
 pub(crate) const LONG_POLL_WAIT_MS_MAX: u32 = 60_000;
 
+/// Idle long polls end at multiples of this many milliseconds, so that one wake-up of the core answers many of them
+/// (docs/performance.md, K2).
+pub(crate) const LONG_POLL_TICK_MS: u64 = 20;
+
+/// Milliseconds a long poll must wait at least to be ended at a tick: the tick then adds 5 % at most.
+pub(crate) const LONG_POLL_TICKED_WAIT_MS_MIN: u32 = 400;
+
 /// Milliseconds after its deadline at which a long poll is ended from here, should a shard not have
 /// answered. Shards end parked fetches themselves; this is for the rare message that is late.
 pub(crate) const LONG_POLL_GRACE_MS: u64 = 100;

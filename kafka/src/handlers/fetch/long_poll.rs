@@ -22,7 +22,7 @@ use crate::codec::fetch::PartitionAsked;
 use crate::codec::produce::TopicSpan;
 use crate::gather::{Call, Gather, Response};
 use crate::handlers::values;
-use crate::limits::LONG_POLL_GRACE_MS;
+use crate::limits::{LONG_POLL_GRACE_MS, LONG_POLL_TICK_MS, LONG_POLL_TICKED_WAIT_MS_MIN};
 
 /// What the reader wants of the whole request.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +37,19 @@ pub(super) struct Terms {
     pub(super) isolation: Isolation,
     /// What of the answer the reader knows.
     pub(super) turn: Turn,
+}
+
+impl Terms {
+    /// When the wait ends. Only a response without records is put off to the next tick.
+    fn deadline(&self, now: Instant) -> Instant {
+        let exact = now.after(Duration::from_millis(self.wait_max_ms.into()));
+        if self.bytes_min > 1 || self.wait_max_ms < LONG_POLL_TICKED_WAIT_MS_MIN {
+            return exact;
+        }
+        let tick_ns = LONG_POLL_TICK_MS * 1_000_000;
+        let ticked = exact.as_nanos().checked_next_multiple_of(tick_ns);
+        ticked.map_or(exact, Instant::from_nanos)
+    }
 }
 
 model::transitions! {
@@ -361,8 +374,7 @@ impl Gather for LongPoll {
         if call.kept.tab.puts_off_fetch(call.context, call.now.instant) {
             return super::put_off(call, self.terms).map(Some);
         }
-        let wait = Duration::from_millis(self.terms.wait_max_ms.into());
-        self.deadline = call.now.instant.after(wait);
+        self.deadline = self.terms.deadline(call.now.instant);
         if let [part] = self.parts.as_slice()
             && part.asked.bytes_max > 0
             && self.may_wait()
