@@ -189,6 +189,9 @@ pub enum DeleteRecordsError {
     /// The topic's cleanup policy has no `delete`.
     #[error("topic does not have the delete cleanup policy")]
     Policy,
+    /// Only the broker removes records of its own topics.
+    #[error("records of an internal topic cannot be deleted")]
+    InternalTopic,
 }
 
 /// Why a metadata change was refused.

@@ -180,7 +180,7 @@ pub struct TransactionListing {
     pub producer: Identity,
     /// State.
     pub state: TransactionState,
-    /// When the present transaction began.
+    /// When the present or last transaction began.
     pub started: Option<Timestamp>,
 }
 

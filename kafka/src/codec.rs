@@ -74,14 +74,6 @@ pub(crate) enum WireError {
         /// Where the number begins.
         at: u32,
     },
-    /// A value outside its enumeration.
-    #[error("value {value} at byte {at} has no meaning")]
-    BadValue {
-        /// Where the value is.
-        at: u32,
-        /// The value.
-        value: i8,
-    },
     /// More elements than one request may have.
     #[error("more than {REQUEST_PARTITIONS_MAX} elements")]
     TooMany,

@@ -207,15 +207,17 @@ fn partition(error: &PartitionError) -> Code {
 /// Of a produced batch that is not acceptable.
 pub(crate) fn batch(error: &BatchError) -> Code {
     match error {
-        BatchError::Truncated { .. } | BatchError::BadLength(_) | BatchError::BadCrc { .. } => {
-            Code::CorruptMessage
-        }
-        BatchError::BadMagic(_)
+        // Kafka takes a cut batch for none at all, and knows the formats 0 and 1.
+        BatchError::Truncated { .. }
+        | BatchError::BadMagic(0 | 1)
         | BatchError::BadCompression(_)
         | BatchError::Inconsistent(_)
         | BatchError::BadRecord { .. }
         | BatchError::BadPayload(_)
         | BatchError::Oversized => Code::InvalidRecord,
+        BatchError::BadMagic(_) | BatchError::BadLength(_) | BatchError::BadCrc { .. } => {
+            Code::CorruptMessage
+        }
     }
 }
 
@@ -255,6 +257,7 @@ pub(crate) fn delete_records(error: &DeleteRecordsError) -> Code {
     match error {
         DeleteRecordsError::Read(error) => read(error),
         DeleteRecordsError::Policy => Code::PolicyViolation,
+        DeleteRecordsError::InternalTopic => Code::InvalidTopicException,
     }
 }
 

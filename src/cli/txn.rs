@@ -126,7 +126,7 @@ fn list(args: &List) -> Result<(), Failure> {
             json!(state.transactional_id.as_str()),
             json!(state.transaction_state.as_str()),
             json!(state.producer_id),
-            json!(age(state.transaction_start_time_ms)),
+            json!(seconds_open(state)),
             json!(names(state).join(" ")),
         ]
     }));
@@ -157,7 +157,7 @@ fn describe(args: &Describe) -> Result<(), Failure> {
                 "producer": state.producer_id,
                 "epoch": state.producer_epoch,
                 "timeout_ms": state.transaction_timeout_ms,
-                "seconds_open": age(state.transaction_start_time_ms),
+                "seconds_open": seconds_open(&state),
                 "partitions": partitions,
             }),
             format,
@@ -371,6 +371,11 @@ fn is_open(state: &TransactionState) -> bool {
         state.transaction_state.as_str(),
         "Ongoing" | "PrepareCommit" | "PrepareAbort"
     )
+}
+
+/// A transaction that has ended keeps its start time.
+fn seconds_open(state: &TransactionState) -> Option<i64> {
+    age(state.transaction_start_time_ms).filter(|_| is_open(state))
 }
 
 fn names(state: &TransactionState) -> Vec<String> {

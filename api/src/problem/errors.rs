@@ -95,6 +95,7 @@ impl From<&DeleteRecordsError> for &'static Kind {
         match error {
             DeleteRecordsError::Read(error) => error.into(),
             DeleteRecordsError::Policy => KEEPS_RECORDS,
+            DeleteRecordsError::InternalTopic => OWN_TOPIC,
         }
     }
 }

@@ -144,7 +144,7 @@ impl Shard {
         let gone = || DeleteRecordsError::Read(PartitionError::NotLeader.into());
         let partition = self.directory.get_mut(log).ok_or_else(gone)?;
         if partition.is_internal {
-            return Err(DeleteRecordsError::Policy);
+            return Err(DeleteRecordsError::InternalTopic);
         }
         let (before, bounds) = lookup::deletion_target(partition, &self.store, wanted.before)?;
         if before <= bounds.log_start && !partition.waiters.has_deletion() {

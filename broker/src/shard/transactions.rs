@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use api::error::{AppendError, GroupError, MetadataError, PartitionError, TransactionError};
 use api::metadata::TopicKey;
 use api::partition::EndTransaction;
-use api::transaction::{Identity, Join, Membership, NamedPartition, TransactionCommand};
+use api::transaction::{Enrolment, Identity, Join, Membership, NamedPartition, TransactionCommand};
 use api::{
     AuditReply, Caller, Command, GroupCommand, Origin, PartitionCommand, PartitionReply,
     QuotaReply, Reply, Ticket, TransactionReply,
@@ -35,7 +35,7 @@ use crate::txn::{Asked, Marked, Marking};
 #[derive(Debug)]
 enum Errand {
     /// Whether a producer's transaction has a partition.
-    Join(LogId, Identity),
+    Join((LogId, Identity), Enrolment),
     /// A marker.
     Marker(Marked),
 }
@@ -144,7 +144,10 @@ impl Shard {
             producer,
             partition,
         });
-        self.ask(Errand::Join(log, producer), join.into());
+        self.ask(
+            Errand::Join((log, producer), membership.enrolment),
+            join.into(),
+        );
     }
 
     fn name_of(&self, log: LogId) -> Option<NamedPartition> {
@@ -173,10 +176,10 @@ impl Shard {
         }
         match (self.errands.waiting.remove(&ticket), reply) {
             (
-                Some(Errand::Join(log, producer)),
+                Some(Errand::Join(place, enrolment)),
                 Reply::Transaction(TransactionReply::Done(result)),
             ) => {
-                self.joined(now, (log, producer), result);
+                self.joined(now, place, enrolment, result);
             }
             (
                 Some(Errand::Marker(marked)),
@@ -190,17 +193,45 @@ impl Shard {
         }
     }
 
-    fn joined(&mut self, now: Now, place: (LogId, Identity), result: Result<(), TransactionError>) {
+    fn joined(
+        &mut self,
+        now: Now,
+        place: (LogId, Identity),
+        enrolment: Enrolment,
+        result: Result<(), TransactionError>,
+    ) {
         let parked = self.errands.joins.remove(&place).unwrap_or_default();
         self.errands.parked -= parked.len();
         for parked in parked {
             match (result, parked) {
-                (Ok(()), Parked::Append(origin, candidate)) => self.admit(now, origin, *candidate),
+                (Ok(()), Parked::Append(origin, candidate)) => {
+                    match self.check_first_sequence(place, enrolment, &candidate.info) {
+                        Ok(()) => self.admit(now, origin, *candidate),
+                        Err(error) => self.refuse_append(origin, error),
+                    }
+                }
                 (Ok(()), Parked::Commit(origin, command)) => {
                     self.tell_group(now, origin, command);
                 }
                 (Err(error), parked) => self.refuse_parked(parked, error),
             }
+        }
+    }
+
+    /// Each transaction of version 2 counts from zero. A batch that overtook a refused first one must not take its place.
+    /// spec: KIP-890
+    fn check_first_sequence(
+        &self,
+        (log, producer): (LogId, Identity),
+        enrolment: Enrolment,
+        info: &BatchInfo,
+    ) -> Result<(), AppendError> {
+        let sequence = info.producer.and_then(|writer| writer.base_sequence);
+        let got = sequence.map_or(0, |first| first.get());
+        let is_new = self.store.producer(log, producer.id).is_none();
+        match enrolment == Enrolment::Implicit && is_new && got != 0 {
+            true => Err(AppendError::OutOfOrder { expected: 0, got }),
+            false => Ok(()),
         }
     }
 

@@ -181,7 +181,6 @@ impl Transactions {
             previous,
             next: None,
             partitions: std::collections::BTreeSet::new(),
-            started: None,
             ..stored.clone().become_next(phase, now.wall)
         };
         transaction.write(&mut self.desk, stored, None);

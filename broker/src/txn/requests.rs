@@ -142,6 +142,7 @@ impl Request {
 impl Transactions {
     pub(super) fn carry_out(&mut self, place: Place, request: Request, fresh: Fresh) {
         let refused = match request {
+            _ if request.id().is_empty() => Some(request.refused(TransactionError::InvalidId)),
             Request::Begin(begin) => self.begin(place, begin, fresh),
             Request::End(end) => self.end(place, end, fresh),
             Request::Add(add, enrolment) => self.add(place, add, enrolment),
@@ -164,7 +165,7 @@ impl Transactions {
         if timeout_ms == 0 || timeout_ms > self.config.timeout_max_ms {
             return refused(TransactionError::InvalidTimeout);
         }
-        if begin.id.is_empty() || begin.id.len() > TEXT_BYTES_MAX {
+        if begin.id.len() > TEXT_BYTES_MAX {
             return refused(TransactionError::InvalidId);
         }
         let now = place.now.wall;

@@ -88,7 +88,7 @@ pub(super) struct Stored {
     pub partitions: BTreeSet<NamedPartition>,
     /// When anything changed last.
     pub updated: Timestamp,
-    /// When the present transaction began.
+    /// When the present or last transaction began.
     pub started: Option<Timestamp>,
     /// How partitions get into the present transaction.
     pub enrolment: Enrolment,

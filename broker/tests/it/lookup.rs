@@ -356,7 +356,7 @@ fn records_of_an_internal_topic_cannot_be_deleted() {
     assert!(matches!(
         reply,
         Reply::Partition(PartitionReply::RecordsDeleted(Err(
-            DeleteRecordsError::Policy
+            DeleteRecordsError::InternalTopic
         )))
     ));
 }

@@ -46,6 +46,8 @@ pub(crate) struct FetchRequest {
     pub(crate) bytes_max: i32,
     /// 0 uncommitted, 1 committed.
     pub(crate) isolation: i8,
+    /// Whether its version names topics by id.
+    pub(crate) has_topic_ids: bool,
     /// 0 below version 7.
     pub(crate) session_id: i32,
     /// -1 below version 7.
@@ -81,7 +83,8 @@ pub(crate) fn parse(
         wait_max_ms: reader.i32()?,
         bytes_min: reader.i32()?,
         bytes_max: reader.i32()?,
-        isolation: isolation(&mut reader)?,
+        isolation: reader.i8()?,
+        has_topic_ids: version >= FIRST_WITH_IDS,
         session_id: 0,
         session_epoch: -1,
         topics: Few::new(),
@@ -101,14 +104,6 @@ pub(crate) fn parse(
     }
     reader.end_struct()?;
     Ok(request)
-}
-
-fn isolation(reader: &mut Reader<'_>) -> Result<i8, WireError> {
-    let at = reader.place();
-    match reader.i8()? {
-        value @ (0 | 1) => Ok(value),
-        value => Err(WireError::BadValue { at, value }),
-    }
 }
 
 fn parse_topics(

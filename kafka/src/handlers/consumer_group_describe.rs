@@ -32,11 +32,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     let body: ConsumerGroupDescribeRequest = call.decode(request)?;
     let has_operations = body.include_authorized_operations;
     let groups = values::distinct(body.group_ids);
-    let mut fan = FanOut::new();
-    for group in &groups {
-        let group = values::text(group);
-        fan.ask(call, GroupCommand::Describe { group });
-    }
+    let fan = ask(call, &groups);
     fan.finish(call, take, move |call, outcomes| {
         let version = call.version();
         let entries = groups.into_iter().zip(outcomes).map(|(group, outcome)| {
@@ -50,6 +46,18 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         let groups = entries.collect();
         call.respond(&build!(ConsumerGroupDescribeResponse { groups }))
     })
+}
+
+/// Asks for each group. Only a classic group can have an empty name.
+pub(super) fn ask(call: &mut Call<'_>, groups: &[StrBytes]) -> FanOut<Outcome> {
+    let mut fan = FanOut::new();
+    for group in groups.iter().map(values::text) {
+        match group.is_empty() {
+            true => fan.known(Err(GroupError::InvalidGroupId)),
+            false => fan.ask(call, GroupCommand::Describe { group }),
+        }
+    }
+    fan
 }
 
 pub(super) fn take(reply: Reply) -> Option<Outcome> {
@@ -97,7 +105,7 @@ fn member(view: ReaderView, version: i16) -> Member {
         client_id: StrBytes::from(view.client_id),
         client_host: StrBytes::from(view.client_host),
         subscribed_topic_names: view.topics.into_iter().map(StrBytes::from).collect(),
-        subscribed_topic_regex: view.pattern.map(StrBytes::from),
+        subscribed_topic_regex: Some(view.pattern.unwrap_or_default().into()),
         assignment: assignment(view.assignment),
         target_assignment: assignment(view.target),
         member_type,

@@ -161,7 +161,10 @@ fn answer(beaten: Beaten, epoch: i32) -> ConsumerGroupHeartbeatResponse {
             LEAVES | PAUSES => epoch,
             _ => values::wire_generation(beaten.epoch),
         },
-        heartbeat_interval_ms: i32::try_from(beaten.interval_ms).unwrap_or(i32::MAX),
+        heartbeat_interval_ms: match epoch {
+            LEAVES | PAUSES => 0,
+            _ => i32::try_from(beaten.interval_ms).unwrap_or(i32::MAX),
+        },
         assignment,
     })
 }

@@ -33,6 +33,9 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     let names = &mut call.kept.names;
     let mut body = fetch::parse(&request.frame, request.header.body, version, names)
         .map_err(|error| malformed(api, version, &error))?;
+    if !matches!(body.isolation, 0 | 1) {
+        return refuse_invalid(call, &body).map(Step::Done);
+    }
     let turn = match call.kept.sessions.begin(&mut body) {
         Ok(turn) => turn,
         Err(code) => return refuse(call, code).map(Step::Done),
@@ -48,6 +51,20 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
 fn refuse(call: &Call<'_>, code: Code) -> Result<Response, SessionError> {
     let head = head(call, code, (Isolation::ReadUncommitted, Turn::Without));
     write(call, head, &[], Vec::new())
+}
+
+/// Early versions have no error of the whole response, so Kafka repeats it for each partition that is asked for by name.
+fn refuse_invalid(call: &Call<'_>, body: &FetchRequest) -> Result<Response, SessionError> {
+    let code = Code::InvalidRequest;
+    if body.has_topic_ids {
+        return refuse(call, code);
+    }
+    let head = head(call, code, (Isolation::ReadUncommitted, Turn::Without));
+    let answers = body
+        .partitions
+        .iter()
+        .map(|asked| failure(asked.index, code));
+    write(call, head, &body.topics, answers.collect())
 }
 
 fn terms(call: &Call<'_>, body: &FetchRequest, turn: Turn) -> Terms {
@@ -107,15 +124,16 @@ fn respond(
     progress: Vec<Progress>,
 ) -> Result<Response, SessionError> {
     let version = call.version();
-    // What was asked for in parallel may together be more than was wanted.
+    // What was asked for in parallel may be more than was wanted, in all or of one partition.
     let mut room = usize::try_from(terms.bytes_max).unwrap_or(usize::MAX);
     let mut is_first = true;
     // A plain `collect` would write into the memory of `progress`, and then shrink it, which costs more.
     let mut answers = Vec::with_capacity(progress.len());
     answers.extend(progress.into_iter().map(|part| {
+        let own = usize::try_from(part.asked.bytes_max).unwrap_or(0);
         let mut answer = answer(part, version);
         let bytes: usize = answer.records.iter().map(bytes::Bytes::len).sum();
-        if bytes > 0 && !is_first && bytes > room {
+        if bytes > 0 && !is_first && bytes > room.min(own) {
             answer.records.clear();
             return answer;
         }
@@ -142,16 +160,7 @@ fn answer(part: Progress, version: i16) -> PartitionAnswer {
         } else {
             code
         };
-        PartitionAnswer {
-            index: part.asked.index,
-            code: code.to_wire(),
-            high_watermark: -1,
-            last_stable: -1,
-            log_start: -1,
-            diverging: None,
-            aborted: Vec::new(),
-            records: Records::new(),
-        }
+        failure(part.asked.index, code)
     };
     match part.view {
         None => failed(Code::UnknownTopicOrPartition),
@@ -172,5 +181,18 @@ fn answer(part: Progress, version: i16) -> PartitionAnswer {
                 .collect(),
             records: part.records,
         },
+    }
+}
+
+fn failure(index: i32, code: Code) -> PartitionAnswer {
+    PartitionAnswer {
+        index,
+        code: code.to_wire(),
+        high_watermark: -1,
+        last_stable: -1,
+        log_start: -1,
+        diverging: None,
+        aborted: Vec::new(),
+        records: Records::new(),
     }
 }

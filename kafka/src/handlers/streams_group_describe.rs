@@ -7,14 +7,14 @@
 
 use std::collections::BTreeMap;
 
+use api::SessionError;
 use api::access::Resource;
 use api::error::GroupError;
 use api::group::streams::{
     InternalTopic, Role, TaskOffsets, Tasks, ThreadView, Topology, by_subtopology,
 };
-use api::{GroupCommand, SessionError};
 
-use super::consumer_group_describe::{AWAY, Outcome, take};
+use super::consumer_group_describe::{AWAY, Outcome, ask, take};
 use super::rights::NOT_ASKED;
 use super::values;
 use crate::codec::message::streams_group_describe_response as wire;
@@ -22,16 +22,13 @@ use crate::codec::message::{StreamsGroupDescribeRequest, StreamsGroupDescribeRes
 use crate::codec::{StrBytes, build};
 use crate::error_map;
 use crate::frame::Request;
-use crate::gather::{Call, FanOut, Step};
+use crate::gather::{Call, Step};
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
     let body: StreamsGroupDescribeRequest = call.decode(request)?;
     let has_operations = body.include_authorized_operations;
     let groups = values::distinct(body.group_ids);
-    let mut fan = FanOut::new();
-    for group in groups.iter().map(values::text) {
-        fan.ask(call, GroupCommand::Describe { group });
-    }
+    let fan = ask(call, &groups);
     fan.finish(call, take, move |call, outcomes| {
         let entries = groups.into_iter().zip(outcomes);
         let entries = entries.map(|(group, outcome)| {

@@ -36,7 +36,7 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::broker("group.streams.heartbeat.interval.ms", Int, Some("5000"), "How often a member of a streams group sends a heartbeat, milliseconds; the same as group.consumer.heartbeat.interval.ms.").checked(Check::int_from(1)),
     KeyDef::broker("group.streams.initial.rebalance.delay.ms", Int, Some("3000"), "How long a new streams group waits for more members, milliseconds; the same as group.initial.rebalance.delay.ms.").checked(Check::int_from(0)),
     KeyDef::broker("group.streams.session.timeout.ms", Int, Some("45000"), "How long a member of a streams group may be silent, milliseconds; the same as group.consumer.session.timeout.ms.").checked(Check::int_from(1)),
-    KeyDef::broker("inter.broker.protocol.version", String, Some("3.9"), "Kafka release that tools should take this broker for.").stored(),
+    KeyDef::broker("inter.broker.protocol.version", String, Some("4.4"), "Kafka release that tools should take this broker for.").stored(),
     KeyDef::broker("leader.replication.throttled.rate", Long, Some("9223372036854775807"), "Bytes per second that throttled replicas are served. Without effect until partitions are replicated.").checked(Check::long_from(0)).stored().dynamic(),
     KeyDef::broker("listeners", List, None, "Addresses this broker listens on."),
     KeyDef::broker("log.cleaner.backoff.ms", Long, Some("15000"), "How long Kafka's cleaner rests when nothing is to be compacted, milliseconds. Without effect.").checked(Check::long_from(0)).stored().dynamic(),

@@ -166,6 +166,12 @@ fn create(judge: &mut Judge<'_>, topics: &mut Vec<NewTopic>) -> Review {
 fn delete(judge: &mut Judge<'_>, keys: &mut Vec<TopicKey>) -> Review {
     let mut check = |key: &TopicKey| -> Result<(), MetadataError> {
         let name = judge.name_of(key).ok_or(MetadataError::UnknownTopicId)?;
+        if judge.image.resolve(key).is_none()
+            && judge.sees(name)
+            && !judge.permits(Delete, Topic(name))
+        {
+            return Err(MetadataError::UnknownTopic);
+        }
         let decision = judge.require_either(Delete, name)?;
         judge.change(
             (Delete.name(), Topic(name).to_string()),

@@ -54,6 +54,8 @@ struct Session {
     id: i32,
     /// What the next request says.
     epoch: i32,
+    /// A reader that changes between names and ids must begin a new session.
+    has_topic_ids: bool,
     parts: BTreeMap<(TopicLabel, i32), Part>,
     next_turn: u64,
 }
@@ -92,6 +94,7 @@ impl Sessions {
         let mut session = Session {
             id: self.last_id,
             epoch: 1,
+            has_topic_ids: request.has_topic_ids,
             parts: BTreeMap::new(),
             next_turn: 0,
         };
@@ -107,7 +110,7 @@ impl Sessions {
         if session.epoch != request.session_epoch {
             return Err(Code::InvalidFetchSessionEpoch);
         }
-        if !session.names_topics_as(request) {
+        if session.has_topic_ids != request.has_topic_ids {
             return Err(Code::FetchSessionTopicIdError);
         }
         session.epoch = session.epoch.checked_add(1).unwrap_or(1);
@@ -189,15 +192,6 @@ impl Session {
                 }
             }
         }
-    }
-
-    /// A reader that begins to use ids, or no longer does, has to begin anew.
-    fn names_topics_as(&self, request: &FetchRequest) -> bool {
-        let is_id = |label: &TopicLabel| matches!(label, TopicLabel::Id(_));
-        let own = self.parts.keys().next().map(|(label, _)| is_id(label));
-        let mut named = request.topics.iter().map(|topic| is_id(&topic.label));
-        let mut forgotten = request.forgotten.iter().map(|(label, _)| is_id(label));
-        own.is_none_or(|own| named.all(|one| one == own) && forgotten.all(|one| one == own))
     }
 
     /// Every partition, in the order of turns.

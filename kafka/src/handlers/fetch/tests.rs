@@ -549,10 +549,23 @@ fn the_configured_ceiling_bounds_max_bytes() {
 }
 
 #[test]
-fn an_isolation_level_without_meaning_closes() {
+fn an_isolation_level_without_meaning_is_an_invalid_request() {
     let mut body = request(11, 1);
     body.isolation_level = 2;
-    let mut talk = Conversation::new();
-    let (_, frame) = talk.frame(&body, 11);
-    assert!(talk.feed(&frame).is_err());
+    let response = Conversation::new().local(&body, 11);
+    assert_eq!(response.error_code, 42);
+    assert_eq!(response.responses[0].partitions[0].error_code, 42);
+}
+
+#[test]
+fn only_long_waits_for_any_record_end_at_a_common_tick() {
+    for (max_wait_ms, min_bytes, ends_ms) in [(500, 1, 1_520), (500, 2, 1_503), (100, 1, 1_103)] {
+        let mut body = request(11, 1);
+        (body.max_wait_ms, body.min_bytes) = (max_wait_ms, min_bytes);
+        let mut talk = Conversation::new();
+        talk.advance(3);
+        talk.request(&body, 11);
+        let until = fetches(&mut talk)[0].1.wait_until.expect("it waits");
+        assert_eq!(until.as_nanos(), ends_ms * 1_000_000);
+    }
 }

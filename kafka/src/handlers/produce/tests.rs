@@ -193,14 +193,14 @@ fn what_is_not_exactly_one_batch_is_an_invalid_record() {
 }
 
 #[test]
-fn damage_is_a_corrupt_message_and_another_magic_an_invalid_record() {
+fn damage_is_a_corrupt_message_and_a_cut_or_old_batch_an_invalid_record() {
     let mut damaged = batch(&[b"abc"]);
     let last = damaged.len() - 1;
     damaged[last] ^= 1;
     assert_eq!(refused(9, Some(damaged)), 2);
     let mut cut = batch(&[b"abc"]);
     cut.truncate(cut.len() - 2);
-    assert_eq!(refused(9, Some(cut)), 2);
+    assert_eq!(refused(9, Some(cut)), 87);
     let mut old = batch(&[b"abc"]);
     old[16] = 1;
     assert_eq!(refused(9, Some(old)), 87);

@@ -7,7 +7,6 @@
 
 use api::partition::Records;
 use bytes::Bytes;
-use model::ids::TopicId;
 
 use super::*;
 
@@ -32,6 +31,7 @@ fn request(session: (i32, i32), parts: &[(&str, i32, i64)]) -> FetchRequest {
         bytes_min: 0,
         bytes_max: 1,
         isolation: 0,
+        has_topic_ids: false,
         session_id: session.0,
         session_epoch: session.1,
         topics: Few::new(),
@@ -159,8 +159,8 @@ fn a_session_is_refused_that_is_not_the_next_of_its_connection() {
         begin(&mut sessions, (1, 2), &[]),
         Err(Code::InvalidFetchSessionEpoch)
     );
-    let mut by_id = request((1, 1), &one);
-    by_id.topics[0].label = TopicLabel::Id(TopicId::from_bytes([1; 16]));
+    let mut by_id = request((1, 1), &[]);
+    by_id.has_topic_ids = true;
     assert_eq!(
         sessions.begin(&mut by_id),
         Err(Code::FetchSessionTopicIdError)
