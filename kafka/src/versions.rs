@@ -296,7 +296,7 @@ pub fn find(key: i16) -> Option<&'static Api> {
     TABLE.iter().find(|api| api.key.to_wire() == key)
 }
 
-/// The compatibility page, `docs/kafka-compatibility.md`.
+/// The compatibility page, `docs/kafka-compatibility.md`, without its table of clients.
 #[must_use]
 pub fn markdown() -> String {
     let mut page = String::from(PAGE_HEAD);
@@ -338,6 +338,9 @@ is listed only when its semantics are complete; a request for another API, or fo
 the served range, closes the connection, as Kafka does. `ApiVersions` is the exception: an unknown
 version of it is answered with version 0 and error 35, so that a newer client can try a lower one.
 
+[Wire probes](../tests/wire/README.md) compare the responses with those of a real Kafka 4.4.
+[One file](../tests/wire/differences.toml) explains every difference that they find.
+
 | Key | API | Announced | Served | Flexible | Notes |
 | ---: | --- | --- | --- | --- | --- |
 ";
@@ -356,7 +359,8 @@ const PAGE_TAIL: &str = "
 
 - Each connection may have 100 unanswered requests; beyond that it is not read until some are answered.
 - `fetch.max.bytes` is capped at 55 MiB, as in Kafka.
-- A fetch waits 60 seconds at most, whatever `fetch.max.wait.ms` says.
+- A fetch waits 60 seconds at most, whatever `fetch.max.wait.ms` says. A fetch that finds no record in 400 ms or more
+  is answered up to 20 ms late, together with others.
 - A request frame may have 100 MiB with records, 16 MiB with partitions or members, 4 MiB otherwise.
 - One request may create 10,000 topics or describe the configs of 10,000 resources. What a request names twice
   (topics of Metadata, groups, committed offsets, resources) is answered once.

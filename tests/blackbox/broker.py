@@ -19,7 +19,7 @@ def binary():
     return os.environ.get("TEST_BIN", str(target / "debug" / "rapidmq"))
 
 
-def wait_until(what, condition, seconds=30.0):
+def wait_until(what, condition, seconds=30.0, pause=0.01):
     """Polls `condition` until it is true; fails with `what` after `seconds`."""
     deadline = time.monotonic() + seconds
     while True:
@@ -28,7 +28,7 @@ def wait_until(what, condition, seconds=30.0):
             return value
         if time.monotonic() > deadline:
             raise AssertionError(f"not within {seconds} s: {what}")
-        time.sleep(0.01)
+        time.sleep(pause)
 
 
 class Broker:

@@ -135,6 +135,7 @@ const ELSEWHERE: &[&str] = &[
     "sim/",
     "tests/compat/",
     "tests/soak/",
+    "tests/wire/",
 ];
 
 /// What runs of [`STAGES`], and what does not.

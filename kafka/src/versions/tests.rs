@@ -79,9 +79,11 @@ fn the_compatibility_page_is_what_the_table_says() {
         "/../docs/kafka-compatibility.md"
     );
     let page = std::fs::read_to_string(path).unwrap_or_default();
+    // The table of clients is written by tests/wire/matrix.py.
+    let (own, _) = page.split_once("\n## Clients\n").unwrap_or_default();
     assert!(
-        page == markdown(),
-        "docs/kafka-compatibility.md is stale; it should be:\n{}",
+        own == markdown(),
+        "docs/kafka-compatibility.md is stale; before its section Clients it should be:\n{}",
         markdown()
     );
 }
