@@ -2,37 +2,32 @@
 
 import random
 import re
-import subprocess
 
-from suite import FAILED, PASSED, ROOT, call, wait_until
+from suite import each, wait_until
 
-VERSION = "4.2.0"
+import apache
+
+VERSION = apache.VERSION
 SETTINGS = {"topic.auto-create": "false", "group.initial-rebalance-delay": "0"}
 BROKER = "127.0.0.1:9092"
 RECORDS = 20_000
 KILLS = 5
-
-
-def prepare():
-    """Brings the tools; the folder with them."""
-    call(ROOT / "perf/peers/kafka/fetch")
-    return ROOT / "perf/out/peers/kafka/libs"
+prepare = apache.libs
 
 
 class Tools:
     """Runs tools beside the broker."""
 
-    def __init__(self, bench, libs):
+    def __init__(self, bench):
         self.bench = bench
-        self.java = ["java", "-XX:TieredStopAtLevel=1", "-Xmx256m", "-cp", f"{libs}/*"]
 
     def begin(self, tool, *args):
         """Starts a tool."""
-        return self.bench.begin(*self.java, f"org.apache.kafka.tools.{tool}", *args)
+        return self.bench.begin(*apache.java(f"org.apache.kafka.tools.{tool}", *args))
 
     def run(self, tool, *args):
         """Runs a tool, which must succeed; what it said."""
-        return self.bench.run(*self.java, f"org.apache.kafka.tools.{tool}", *args, check=True)
+        return self.bench.run(*apache.java(f"org.apache.kafka.tools.{tool}", *args), check=True)
 
     def topic(self, name, partitions):
         """Makes a topic."""
@@ -55,7 +50,7 @@ def compatibility(tools):
     supported = ["offsets-for-times", "cluster-id", "create-topics", "describe-configs", "idempotent-producer"]
     flags = [word for what in supported for word in (f"--{what}-supported", "true")]
     tools.run("ClientCompatibilityTest", "--bootstrap-server", BROKER, "--topic", "compatible", "--num-cluster-nodes", "1",
-              "--expect-record-too-large-exception", "false", "--describe-acls-supported", "false", *flags)
+              "--expect-record-too-large-exception", "false", "--describe-acls-supported", "true", *flags)
 
 
 def remaining(log, start):
@@ -112,6 +107,18 @@ COMMANDS = {
     "TransactionsCommand list": "TransactionState",
     "TransactionsCommand find-hanging --broker-id 1": "CoordinatorEpoch",
     "LeaderElectionCommand --election-type unclean --topic cli --partition 0": "Valid replica already elected",
+    "ConfigCommand --alter --topic cli --add-config retention.ms=987654321": "Completed updating",
+    "ConfigCommand --describe --topic cli": "retention.ms=987654321",
+    "ConfigCommand --describe --broker 1 --all": "num.partitions=1",
+    "ProducerPerformance --topic cli --num-records 20000 --record-size 100 --throughput -1": "20000 records sent",
+    "ProducerPerformance --topic cli --num-records 20000 --record-size 100 --throughput -1 --transactional-id cli": "20000 records sent",
+    "TransactionsCommand describe --transactional-id cli": "CompleteCommit",
+    "TransactionsCommand describe-producers --topic cli --partition 0": "LastSequence",
+    "ConsumerPerformance --topic cli --num-records 60000": " 60000, ",
+    "VerifiableConsumer --topic cli --group-id new --group-protocol consumer --max-messages 1000 --reset-policy earliest": '"success":true',
+    "reassign.ReassignPartitionsCommand --list": "No partition reassignments found",
+    "BrokerApiVersionsCommand": "Fetch(1): 4 to 18",
+    "FeatureCommand describe": "transaction.version",
     "TopicCommand --delete --topic cli": "",
 }
 
@@ -136,12 +143,4 @@ TESTS = {
 
 def run(bench, libs, left_out):
     """Runs them; what each did."""
-    results = {}
-    for name, test in TESTS.items():
-        try:
-            test(Tools(bench, libs))
-            results[name] = PASSED
-        except (AssertionError, subprocess.SubprocessError) as error:
-            print(f"{name}: {error}")
-            results[name] = FAILED
-    return results
+    return each(TESTS, Tools(bench))

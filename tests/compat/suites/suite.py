@@ -13,7 +13,7 @@ import sys
 
 HERE = pathlib.Path(__file__).parent
 ROOT = HERE.parents[2]
-sys.path.insert(0, str(ROOT / "tests/blackbox"))
+sys.path += [str(ROOT / "tests/blackbox"), str(ROOT / "tests/wire")]
 
 from broker import binary, wait_until  # noqa: E402,F401
 from network import Network  # noqa: E402
@@ -98,6 +98,19 @@ class Bench:
         if check and code != 0:
             raise subprocess.CalledProcessError(code, command, said)
         return said
+
+
+def each(tests, argument):
+    """Runs functions as tests; what each did."""
+    results = {}
+    for name, test in tests.items():
+        try:
+            test(argument)
+            results[name] = PASSED
+        except (AssertionError, subprocess.SubprocessError) as error:
+            print(f"{name}: {error}")
+            results[name] = FAILED
+    return results
 
 
 def go_module(name, version):
