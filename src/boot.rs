@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::gateway::{Gateway, health};
+use api::login::Mechanism;
 use broker::metadata::Image;
 use broker::{BrokerConfig, Shard, ShardConfig};
 use control::{ControlConfig, ControlError, ControlHandle};
@@ -34,12 +35,13 @@ mod gateway;
 mod identity;
 pub(crate) mod listeners;
 mod notify;
+pub(crate) mod provider;
 mod ready;
 pub(crate) mod recovery;
 mod share;
 mod signals;
 
-pub(crate) use self::first_user::password_file;
+pub(crate) use self::first_user::{NAME as FIRST_USER, password_file};
 pub(crate) use self::gateway::{HttpConfig, IfTaken};
 use crate::{logging, secrets};
 pub(crate) use advertise::{Advertised, outer_address};
@@ -74,6 +76,10 @@ pub(crate) struct ServeConfig {
     pub(crate) http: Option<HttpConfig>,
     /// File with the key that signs the audit log; one in the data directory if `None`.
     pub(crate) audit_key: Option<PathBuf>,
+    /// The SASL mechanisms that listeners may offer.
+    pub(crate) mechanisms: Vec<Mechanism>,
+    /// The identity provider, whose keys are kept fresh.
+    pub(crate) provider: Option<Arc<provider::Provider>>,
     /// Rack of this broker.
     pub(crate) rack: Option<String>,
     /// Data cores; zero takes what the directory was formatted with.
@@ -115,6 +121,8 @@ impl Default for ServeConfig {
             login: false,
             http: None,
             audit_key: None,
+            mechanisms: Mechanism::ALL.to_vec(),
+            provider: None,
             rack: None,
             cores: 0,
             cores_if_new: 0,
@@ -203,9 +211,13 @@ pub(crate) fn serve(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Resul
     let lock = DirectoryLock::acquire(&config.data_dir)?;
     let ready = config.ready_file.as_deref().map(ReadyFile::prepare);
     let mut ready = ready.transpose()?;
+    if let Some(provider) = &config.provider {
+        provider.start().map_err(system("thread for oauth.keys"))?;
+    }
     let gateway = gateway::start(config)?;
     let directory = Directory::open_or_format(config)?;
     let (running, serving) = start(config, &directory, gateway.as_ref())?;
+    first_user::finish_reset(config, running.cores.auditor()).map_err(system("reset-admin"))?;
     let published = ready.as_mut().map_or(Ok(()), |ready| {
         ready.publish(serving.kafka, serving.http, &serving.listeners)
     });
@@ -307,8 +319,6 @@ fn start(
     let (listeners, all) = listeners::bind(config, &kafka_config(config, &broker), shards)?;
     let (bound, advertised) = (all[0].listener.address, all[0].advertised.clone());
     state.begin("reads the metadata", 0);
-    let heard = Arc::clone(&state);
-    let subscriptions = Arc::clone(&config.kafka.subscriptions);
     let (control, image, _) = control::start(ControlConfig {
         data_dir: config.data_dir.clone(),
         broker: Arc::clone(&broker),
@@ -321,11 +331,7 @@ fn start(
         snapshot_entries: raft_host::limits::SNAPSHOT_ENTRIES,
         stall_fence: config.stall_fence,
         first_user: config.login.then(|| first_user::maker(&config.data_dir)),
-        on_image: Arc::new(move |image| {
-            subscriptions.set_size(image.subscription_count());
-            let image = Arc::clone(image);
-            heard.set_catalogue(image);
-        }),
+        on_image: on_image(config, Arc::clone(&state)),
         on_fatal: Arc::new(end_process),
     })?;
     state.begin("starts the cores", 0);
@@ -386,6 +392,18 @@ fn watch_listeners(config: &ServeConfig, all: &[Bound], cores: &Running) -> Resu
     reloader
         .start(&config.data_dir)
         .map_err(system("thread for certificates"))
+}
+
+/// Passes each new image to those that follow the metadata beside the cores.
+fn on_image(config: &ServeConfig, state: Arc<::gateway::State>) -> control::ImageFn {
+    let password = first_user::PasswordFile::new(&config.data_dir);
+    let subscriptions = Arc::clone(&config.kafka.subscriptions);
+    Arc::new(move |image| {
+        password.handle_image(image);
+        subscriptions.set_size(image.subscription_count());
+        let image = Arc::clone(image);
+        state.set_catalogue(image);
+    })
 }
 
 /// A start does not fail for want of ballast.

@@ -34,6 +34,7 @@ pub(crate) mod role;
 pub(crate) mod search;
 pub(crate) mod serve;
 mod start_failure;
+pub(crate) mod token;
 pub(crate) mod top;
 pub(crate) mod topic;
 pub(crate) mod txn;
@@ -123,6 +124,9 @@ enum Verb {
     /// Make certificates to try TLS with.
     #[command(subcommand)]
     Certs(certs::Verb),
+    /// Make, list and revoke access tokens for scripts.
+    #[command(subcommand)]
+    Token(token::Verb),
     /// Name clusters and choose one.
     #[command(subcommand)]
     Context(context::Verb),
@@ -188,6 +192,7 @@ fn carry_out(cli: &Cli) -> Result<(), Failure> {
         Verb::Alert(verb) => alert::run(verb),
         Verb::User(verb) => user::run(verb),
         Verb::Certs(verb) => certs::run(verb),
+        Verb::Token(verb) => token::run(verb),
         Verb::Context(verb) => context::run(verb),
         Verb::Completions(args) => manual::completions(args),
         Verb::Man(args) => manual::manual(args),
@@ -206,6 +211,7 @@ fn read(file: &PathBuf) -> Result<Vec<u8>, Failure> {
 /// # Errors
 /// It cannot be read, or is empty.
 fn password_in(file: &PathBuf) -> Result<String, Failure> {
+    crate::secrets::hide()?;
     let bytes = read(file)?;
     let text = String::from_utf8_lossy(&bytes);
     match text.lines().next() {
@@ -229,8 +235,13 @@ pub(crate) struct Credentials {
     /// Name to log in with.
     #[arg(long = "as", env = "RAPIDMQ_USER", value_name = "NAME")]
     login: Option<String>,
-    /// File with the password of that user.
-    #[arg(long, env = "RAPIDMQ_PASSWORD_FILE", value_name = "FILE")]
+    /// File with the password of that user, or with an access token, which needs no name.
+    #[arg(
+        long,
+        visible_alias = "token-file",
+        env = "RAPIDMQ_PASSWORD_FILE",
+        value_name = "FILE"
+    )]
     password_file: Option<PathBuf>,
 }
 
@@ -281,10 +292,15 @@ impl Credentials {
             Some(user) => (Some(user), self.password_file.as_ref()),
             None => (known_user, self.password_file.as_ref().or(known_file)),
         };
-        match (user, file) {
-            (Some(user), Some(file)) => Ok(Some(Arc::new(Login {
-                user: user.clone(),
-                password: password_in(file)?,
+        let password = file.map(password_in).transpose()?;
+        let token = password
+            .as_ref()
+            .filter(|text| text.len() == api::token::TOKEN_CHARS);
+        let id = token.and_then(|token| api::token::id_of(token.as_bytes()));
+        match (id.or(user.map(String::as_str)), &password) {
+            (Some(user), Some(password)) => Ok(Some(Arc::new(Login {
+                user: user.to_owned(),
+                password: password.clone(),
             }))),
             (Some(user), None) => {
                 let what = format!("the password of {user} is missing");

@@ -90,7 +90,13 @@ impl Settings {
             Failure::new(Kind::Usage, format!("{shown} is not valid TOML")).why(error.to_string())
         })?;
         for (name, value) in value::flatten(&table) {
-            self.set(&name, value, Origin::File)?;
+            // In TOML `login` cannot be a switch and a table at once.
+            let name = if name == "login.enabled" {
+                "login"
+            } else {
+                &name
+            };
+            self.set(name, value, Origin::File)?;
         }
         Ok(())
     }
@@ -153,6 +159,11 @@ impl Settings {
         // A bare number means milliseconds here.
         let is_minutes = name.ends_with(".minutes") && value.parse::<u64>().is_ok();
         let value = if is_minutes { value + "m" } else { value };
+        if value.contains("PRIVATE KEY-----") {
+            return Err(Failure::new(Kind::Usage, format!("{name} holds a private key"))
+                .why("values of keys are shown in process lists, in the console and in debug bundles")
+                .fix("put it into a file that only the broker's user can read, and give the path"));
+        }
         key.kind.check(&value).map_err(|why| {
             let example = match key.default {
                 "" => key.kind.example(),
@@ -222,7 +233,7 @@ impl Settings {
         });
         let settings = named.map(|(name, key)| Setting {
             name: name.clone(),
-            value: self.text(name).to_owned(),
+            value: value::without_credentials(self.text(name)),
             source: match self.origin(name) {
                 Origin::Default => "default",
                 Origin::File => "file",

@@ -1,6 +1,6 @@
 //! Random bytes of the system, and passwords.
 //!
-//! Owns: where randomness comes from; how a password is made and hashed.
+//! Owns: where randomness comes from; how a password is made and hashed; who may read the memory of this process.
 //! Never: keeps or prints a password.
 //! Invariants: whoever is sent a credential cannot log in with it.
 //! Source: security.md section 5.
@@ -11,6 +11,7 @@ use std::io::{self, Read as _};
 use api::login::{Credential, CredentialChange, Mechanism};
 use bytes::Bytes;
 use crypto::scram::{Hash, ITERATIONS};
+use rustix::process::{DumpableBehavior, dumpable_behavior, set_dumpable_behavior};
 
 /// Characters of a password that we choose: none that is taken for another.
 const ALPHABET: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
@@ -25,6 +26,32 @@ pub(crate) fn random<const N: usize>() -> io::Result<[u8; N]> {
     let mut bytes = [0; N];
     File::open("/dev/urandom")?.read_exact(&mut bytes)?;
     Ok(bytes)
+}
+
+/// The memory of this process is closed to core files, debuggers and `/proc` (V6). Root still reads it.
+pub(crate) struct Hidden(DumpableBehavior);
+
+/// Closes the memory; to be called before a secret is read.
+///
+/// # Errors
+/// The system forbids the call.
+pub(crate) fn hide() -> io::Result<Hidden> {
+    let before = dumpable_behavior()?;
+    set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
+    Ok(Hidden(before))
+}
+
+impl Hidden {
+    /// Opens the memory again, if it was open before.
+    ///
+    /// # Errors
+    /// The system forbids the call.
+    pub(crate) fn undo(self) -> io::Result<()> {
+        if self.0 == DumpableBehavior::Dumpable {
+            set_dumpable_behavior(self.0)?;
+        }
+        Ok(())
+    }
 }
 
 /// A new password.

@@ -27,6 +27,8 @@ pub struct Principal {
     pub proof: Proof,
     /// The id of the access token that was the proof.
     pub token: Option<String>,
+    /// Identifies the verifier that its password was checked against.
+    pub verifier: Option<u64>,
     /// When the proof expires, in milliseconds since 1970.
     pub expires_ms: Option<i64>,
 }
@@ -58,6 +60,7 @@ impl Principal {
             address: address.to_canonical(),
             proof,
             token: None,
+            verifier: None,
             expires_ms: None,
         }
     }

@@ -190,6 +190,12 @@ impl Parcel {
         Self(Box::new(content))
     }
 
+    /// Looks at the content, if it is of this kind.
+    #[must_use]
+    pub fn peek<T: 'static>(&self) -> Option<&T> {
+        self.0.downcast_ref()
+    }
+
     /// What is in it, if it is of this kind.
     #[must_use]
     pub fn take<T: 'static>(self) -> Option<T> {

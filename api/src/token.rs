@@ -17,6 +17,8 @@ use crate::session::{Job, Parcel};
 pub const PREFIX: &str = "rmqt";
 /// Characters of an id, the prefix included.
 pub const ID_CHARS: usize = 16;
+/// Characters of a token: its id and 160 secret bits. A multiple of four, because Kafka's API carries it as decoded base64.
+pub const TOKEN_CHARS: usize = 48;
 
 /// The id at the start of a token, if the text has that form.
 #[must_use]

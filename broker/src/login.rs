@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::Secret;
-use api::access::{Principal, Proof};
+use api::access::{Principal, Proof, Resource};
 use api::audit::{AuditEvent, AuditResult};
 use api::login::{LoginInput, LoginStep, Mechanism};
 use api::session::{Job, Parcel};
@@ -284,6 +284,7 @@ impl Logins {
             }
         };
         let guesser = Guesser {
+            is_jwt: matches!(evidence, Evidence::Jwt(_)),
             address: scene.address.to_canonical(),
             name,
         };
@@ -455,11 +456,13 @@ impl Logins {
         let mut current = account(scene.image, name)
             .into_iter()
             .flat_map(User::verifiers);
-        if !current.any(|(_, verifier)| self.stamp(verifier) == *stamp) {
-            return Err(Reason::Wrong);
-        }
+        let used = current.find(|(_, verifier)| self.stamp(verifier) == *stamp);
+        let (_, used) = used.ok_or(Reason::Wrong)?;
         Ok(match scene.image.token(name) {
-            None => Principal::new(name, scene.address, Proof::Password),
+            None => Principal {
+                verifier: Some(number_of(used)),
+                ..Principal::new(name, scene.address, Proof::Password)
+            },
             Some(token) => Principal {
                 roles: token.view.roles.clone(),
                 token: Some(name.to_owned()),
@@ -508,11 +511,33 @@ impl Logins {
             principal: principal.unwrap_or_default(),
             address: scene.address.to_canonical(),
             action: "LOGIN",
-            resource: token.map_or_else(String::new, |token| format!("token:{}", token.id)),
+            resource: audited_resource(token.map(|token| &*token.id)),
             result: AuditResult::Denied,
             rule: format!("{}: {reason}", attempt.mechanism.name()),
         });
     }
+}
+
+/// Whether the password that a principal logged in with was replaced since.
+pub(crate) fn has_old_password(image: &Image, principal: &Principal) -> bool {
+    let mut current = image
+        .user(&principal.user)
+        .into_iter()
+        .flat_map(User::verifiers);
+    principal
+        .verifier
+        .is_some_and(|used| current.all(|(_, one)| number_of(one) != used))
+}
+
+/// Unlike a stamp, it is the same on every core.
+fn number_of(verifier: &Verifier) -> u64 {
+    let fingerprint = Fingerprints::new(&verifier.server_key).of(&[b"verifier"]);
+    (u128::from_be_bytes(fingerprint) >> 64) as u64
+}
+
+/// The resource of a login in the audit log. It names an access token, so that its uses can be found after a leak.
+pub(crate) fn audited_resource(token: Option<&str>) -> String {
+    token.map_or_else(|| Resource::Cluster.to_string(), |id| format!("token:{id}"))
 }
 
 /// The verifiers of the access token or the user of this name.

@@ -251,7 +251,10 @@ impl State {
         self.outbox.note(
             now,
             identity.event(
-                ("LOGIN", Resource::Cluster.to_string()),
+                (
+                    "LOGIN",
+                    crate::login::audited_resource(identity.principal.token.as_deref()),
+                ),
                 result,
                 rule.to_owned(),
             ),

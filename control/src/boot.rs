@@ -46,9 +46,7 @@ pub(crate) async fn boot(voter: &mut Voter, config: &ControlConfig) -> Result<()
         )
         .await?;
     }
-    if let Some(first_user) = &config.first_user
-        && voter.image().users().next().is_none()
-    {
+    if let Some(first_user) = &config.first_user {
         create_first_user(voter, first_user).await?;
     }
     tracing::info!(
@@ -96,7 +94,11 @@ async fn create_first_user(
     first_user: &FirstUserFn,
 ) -> Result<(), ControlError> {
     const WHAT: &str = "creation of the first user";
-    let credentials = first_user().map_err(|source| ControlError::System { what: WHAT, source })?;
+    let credentials =
+        first_user(voter.image()).map_err(|source| ControlError::System { what: WHAT, source })?;
+    if credentials.is_empty() {
+        return Ok(());
+    }
     let image = voter.image();
     let planned = credentials.iter().map(|one| plan_user(image, one));
     let planned: Result<Vec<_>, MetadataError> = planned.collect();

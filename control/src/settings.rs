@@ -23,8 +23,8 @@ pub type FatalFn = Arc<dyn Fn(&Fatal) + Send + Sync>;
 /// Called on the control thread with each new image, the first one included. Must return at once.
 pub type ImageFn = Arc<dyn Fn(&Arc<Image>) + Send + Sync>;
 
-/// Gives the credentials of the first user, which it has made known to the operator before.
-pub type FirstUserFn = Arc<dyn Fn() -> std::io::Result<Vec<CredentialChange>> + Send + Sync>;
+/// Gives the credentials of the first user, which it has made known to the operator before; none if nothing is to change.
+pub type FirstUserFn = Arc<dyn Fn(&Image) -> std::io::Result<Vec<CredentialChange>> + Send + Sync>;
 
 /// What the control core is told at start.
 #[derive(Clone)]
@@ -50,7 +50,7 @@ pub struct ControlConfig {
     pub snapshot_entries: u64,
     /// How long a write may be on its way before the disk counts as failed.
     pub stall_fence: Duration,
-    /// Whoever may log in at first; asked only while there is no user.
+    /// Makes the first user, or gives it a new password; asked once per start.
     pub first_user: Option<FirstUserFn>,
     /// Who hears of metadata besides the data cores.
     pub on_image: ImageFn,

@@ -12,7 +12,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::access::Principal;
+use api::access::{Principal, Resource};
+use api::audit::{AuditEvent, AuditResult};
 use api::login::{LoginInput, LoginStep, Mechanism};
 use api::session::{Job, Parcel};
 use api::{
@@ -275,7 +276,7 @@ impl LoginSession {
         };
         let turn = Turn { mechanism, header };
         match &self.login {
-            Some(login) if login.mechanism != mechanism => return self.refuse_change(turn),
+            Some(login) if login.mechanism != mechanism => return self.refuse_change(turn, out),
             Some(login) if now.instant < login.renewable_at => {
                 self.stage = Stage::Waiting(turn, login.renewable_at, input)
             }
@@ -326,7 +327,7 @@ impl LoginSession {
                     .as_ref()
                     .is_some_and(|old| old.principal.user != principal.user)
                 {
-                    return self.refuse_change(turn);
+                    return self.refuse_change(turn, out);
                 }
                 self.say(&turn, &token, lifetime)?;
                 out.introduce(Arc::clone(&principal));
@@ -371,7 +372,17 @@ impl LoginSession {
         (self.requests, self.bytes, self.deadline) = (0, 0, None);
     }
 
-    fn refuse_change(&mut self, turn: Turn) -> Result<(), SessionError> {
+    fn refuse_change(&mut self, turn: Turn, out: &mut CommandSink) -> Result<(), SessionError> {
+        if let Some(Login { principal, .. }) = &self.login {
+            out.note(AuditEvent {
+                principal: principal.to_string(),
+                address: principal.address,
+                action: "LOGIN",
+                resource: Resource::Cluster.to_string(),
+                result: AuditResult::Denied,
+                rule: "renewal with another mechanism or user".to_owned(),
+            });
+        }
         self.refuse(turn.header, Code::SaslAuthenticationFailed, CHANGED)
     }
 

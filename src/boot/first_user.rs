@@ -1,8 +1,8 @@
 //! The first user of a broker that wants logins.
 //!
 //! Owns: his password, in a file that only the owner of the data reads.
-//! Never: changes the password of a user that there is.
-//! Invariants: the file is on the disk before the user is.
+//! Never: changes the password of an existing user, unless the operator asks for a reset.
+//! Invariants: the file is on the disk before the user is, and goes when its password no longer logs in.
 //! Source: security.md section 5.
 
 #[cfg(test)]
@@ -10,18 +10,26 @@ mod tests;
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
+use std::net::Ipv4Addr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use api::Secret;
+use api::audit::{AuditEvent, AuditResult};
+use arc_swap::ArcSwapOption;
+use broker::metadata::{Image, User};
 use control::FirstUserFn;
 
+use super::ServeConfig;
 use crate::secrets;
 
 /// His name.
-const NAME: &str = "admin";
+pub(crate) const NAME: &str = "admin";
 /// Where his password is.
 const FILE: &str = "admin-password";
+/// An operator who lost the password makes this file. Unlike a flag it acts once, and only for those who may write the data.
+const RESET: &str = "reset-admin";
 
 /// Where his password is, in this data directory.
 pub(crate) fn password_file(data_dir: &Path) -> PathBuf {
@@ -29,19 +37,87 @@ pub(crate) fn password_file(data_dir: &Path) -> PathBuf {
     folder.unwrap_or_else(|_| data_dir.to_owned()).join(FILE)
 }
 
-/// Makes him when the metadata have no user.
+/// Makes him when the metadata have no user, or when the operator asks for a reset.
 pub(super) fn maker(data_dir: &Path) -> FirstUserFn {
     let folder = data_dir.to_owned();
-    Arc::new(move || {
-        let password = password(&folder)?;
+    Arc::new(move |image| {
         let file = password_file(&folder);
-        tracing::warn!(
-            user = NAME,
-            file = %file.display(),
+        let what = if folder.join(RESET).try_exists()? {
+            remove(&folder, FILE)?;
+            "reset-admin was found: the user has the role admin and a new password, which is in the file"
+        } else if image.users().next().is_none() {
             "clients must log in and there was no user: one was made, its password is in the file"
-        );
+        } else {
+            return Ok(Vec::new());
+        };
+        let password = password(&folder)?;
+        tracing::warn!(user = NAME, file = %file.display(), "{what}");
         secrets::credentials(NAME, &password)
     })
+}
+
+/// Removes the request for a reset, which is committed by now, and audits it.
+///
+/// # Errors
+/// It cannot be removed, so every start would change the password.
+pub(super) fn finish_reset(config: &ServeConfig, audit: impl Fn(AuditEvent)) -> io::Result<()> {
+    if config.login && remove(&config.data_dir, RESET)? {
+        audit(AuditEvent {
+            principal: String::new(),
+            address: Ipv4Addr::LOCALHOST.into(),
+            action: "RESET_ADMIN",
+            resource: format!("user:{NAME}"),
+            result: AuditResult::Allowed,
+            rule: format!("the file {RESET} was in the data directory"),
+        });
+    }
+    Ok(())
+}
+
+/// Removes a file for good; returns whether it was there.
+fn remove(folder: &Path, name: &str) -> io::Result<bool> {
+    match fs::remove_file(folder.join(name)) {
+        Ok(()) => File::open(folder)?.sync_all().map(|()| true),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// Removes the password file once it is out of date.
+pub(super) struct PasswordFile {
+    folder: PathBuf,
+    /// The credentials that the file was last compared with. A comparison takes milliseconds.
+    compared: ArcSwapOption<User>,
+}
+
+impl PasswordFile {
+    pub(super) fn new(data_dir: &Path) -> Self {
+        Self {
+            folder: data_dir.to_owned(),
+            compared: ArcSwapOption::empty(),
+        }
+    }
+
+    pub(super) fn handle_image(&self, image: &Image) {
+        let user = image.user(NAME);
+        if self.compared.load().as_deref() == user {
+            return;
+        }
+        self.compared.store(user.cloned().map(Arc::new));
+        let Ok(content) = fs::read_to_string(self.folder.join(FILE)) else {
+            return;
+        };
+        let (password, _zeroed) = (Secret::new(content.trim()), Secret::new(content));
+        let mut verifiers = user.into_iter().flat_map(User::verifiers);
+        if verifiers.any(|(hash, verifier)| verifier.accepts(hash, password.expose())) {
+            return;
+        }
+        // No flush on the control core: a file that comes back is compared again at the start.
+        match fs::remove_file(self.folder.join(FILE)) {
+            Ok(()) => tracing::info!("{FILE} was removed: its password no longer logs in"),
+            Err(error) => tracing::warn!(%error, "{FILE} is out of date and cannot be removed"),
+        }
+    }
 }
 
 /// The one in the file; a start that was broken off may have left it.

@@ -77,12 +77,16 @@ impl Listener {
         self.has_tls || self.login != Login::None
     }
 
+    /// The SASL mechanisms that it offers, if it has SASL.
+    pub(crate) fn mechanisms(&self, config: &ServeConfig) -> Vec<Mechanism> {
+        let is_offered =
+            |one: &Mechanism| config.mechanisms.contains(one) && (self.has_tls || !one.needs_tls());
+        Mechanism::ALL.into_iter().filter(is_offered).collect()
+    }
+
     fn door(&self, config: &ServeConfig, kafka: KafkaConfig) -> Door {
-        let is_safe = |one: &Mechanism| self.has_tls || !one.needs_tls();
         let mut factory = match self.login.has_sasl() {
-            true => {
-                kafka::login_factory(kafka, Mechanism::ALL.into_iter().filter(is_safe).collect())
-            }
+            true => kafka::login_factory(kafka, self.mechanisms(config)),
             false => kafka::session_factory(kafka),
         };
         assert!(

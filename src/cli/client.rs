@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use api::login::Mechanism;
 use bytes::{Bytes, BytesMut};
@@ -19,6 +19,7 @@ use kafka_wire::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponseTopic,
 };
 use kafka_wire::sasl_authenticate_request::SaslAuthenticateRequest;
+use kafka_wire::sasl_authenticate_response::SaslAuthenticateResponse;
 use kafka_wire::sasl_handshake_request::SaslHandshakeRequest;
 use kafka_wire::{
     KafkaMessage, KafkaRequest, OutboundFrameLimits, RequestResponsePair, encode_request,
@@ -27,7 +28,7 @@ use kafka_wire::{
 use kafka_wire_core::{ApiVersion, DecodeLimits, Decoder, KafkaDecode, StrBytes};
 
 use super::failure::{Failure, Kind};
-use super::wire_error;
+use super::{clock, wire_error};
 use crate::config::Endpoint;
 use crate::secrets;
 
@@ -100,6 +101,8 @@ pub(crate) struct Connection {
     stream: Stream,
     correlation: i32,
     versions: BTreeMap<i16, (i16, i16)>,
+    /// When a login that ends is to be renewed.  spec: KIP-368
+    renewal: Option<(Instant, Arc<Login>)>,
     client_id: &'static str,
 }
 
@@ -119,6 +122,7 @@ impl Connection {
             stream,
             correlation: 0,
             versions: BTreeMap::new(),
+            renewal: None,
             client_id: access.client_id,
         };
         connection.negotiate().map_err(|failure| match &access.tls {
@@ -151,29 +155,37 @@ impl Connection {
         Ok(())
     }
 
-    fn log_in(&mut self, login: &Login) -> Result<(), Failure> {
+    fn log_in(&mut self, login: &Arc<Login>) -> Result<(), Failure> {
+        let began = clock::now();
         let what = format!("logging in as {}", login.user);
         let mut handshake = SaslHandshakeRequest::default();
         handshake.mechanism = StrBytes::from(Mechanism::ScramSha512.name());
         wire_error::check(self.call(&handshake)?.error_code, &what)?;
         let client = Client::new(Hash::Sha512, &login.user, &secrets::random::<24>()?);
-        let challenge = self.say(client.hello(), &what)?;
+        let challenge = self.say(client.hello(), &what)?.auth_bytes;
         let garbage = |error: ScramError| Failure::new(Kind::Failed, format!("{what}: {error}"));
         let proof = client.prove(&challenge, login.password.as_bytes());
         let (proof, expected) = proof.map_err(garbage)?;
+        let welcome = self.say(proof, &what)?;
+        let lifetime = u64::try_from(welcome.session_lifetime_ms)
+            .ok()
+            .filter(|ms| *ms > 0);
+        let due = lifetime.and_then(|ms| began.checked_add(Duration::from_millis(ms / 2)));
+        self.renewal = due.map(|due| (due, Arc::clone(login)));
         // Whoever does not know the user's credential is not the broker.
-        match self.say(proof, &what)? == expected {
+        match welcome.auth_bytes == expected {
             true => Ok(()),
             false => Err(self.garbage("a login that it cannot judge")),
         }
     }
 
-    fn say(&mut self, token: Vec<u8>, what: &str) -> Result<Bytes, Failure> {
+    fn say(&mut self, token: Vec<u8>, what: &str) -> Result<SaslAuthenticateResponse, Failure> {
         let mut request = SaslAuthenticateRequest::default();
         request.auth_bytes = token.into();
         let response = self.call(&request)?;
-        wire_error::check(response.error_code, what)?;
-        Ok(response.auth_bytes)
+        let why = response.error_message.as_ref().map(StrBytes::as_str);
+        wire_error::check_with(response.error_code, why, what)?;
+        Ok(response)
     }
 
     /// Sends a request at the highest version both sides speak and waits for its response.
@@ -237,6 +249,9 @@ impl Connection {
     where
         R: KafkaRequest,
     {
+        if let Some((_, login)) = self.renewal.take_if(|(due, _)| *due <= clock::now()) {
+            self.log_in(&login)?;
+        }
         self.correlation = self.correlation.wrapping_add(1);
         let mut frame = BytesMut::new();
         let client_id = Some(StrBytes::from(self.client_id));

@@ -60,8 +60,8 @@ pub(crate) struct Add {
     /// Name to log in with there.
     #[arg(long = "as", value_name = "NAME", requires = "password_file")]
     login: Option<String>,
-    /// File with the password of that user.
-    #[arg(long, value_name = "FILE")]
+    /// File with the password of that user, or with an access token.
+    #[arg(long, visible_alias = "token-file", value_name = "FILE")]
     password_file: Option<PathBuf>,
     /// Colour in which its name is shown.
     #[arg(long, value_enum)]

@@ -9,6 +9,7 @@ mod access;
 mod encryption;
 mod http;
 mod listeners;
+mod logins;
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
@@ -25,7 +26,7 @@ use super::{certs, output};
 use crate::boot::listeners::Listener;
 use crate::boot::{self, ServeConfig, Serving};
 use crate::config::{Endpoint, Origin, Settings};
-use crate::logging;
+use crate::{logging, secrets};
 
 #[derive(Debug, Args)]
 pub(crate) struct Serve {
@@ -69,6 +70,9 @@ struct BrokerFlags {
     /// Serve other machines without TLS or without logins, over Kafka's protocol and HTTP.
     #[arg(long)]
     insecure: bool,
+    /// Allow debuggers and core files although the broker has TLS or logins.
+    #[arg(long)]
+    debuggable: bool,
     /// Data cores.
     #[arg(long, value_name = "N")]
     cores: Option<String>,
@@ -100,6 +104,7 @@ impl BrokerFlags {
             ("http-listen", &self.http_listen),
             ("http-insecure", &self.insecure.then(|| "true".to_owned())),
             ("cores", &self.cores),
+            ("debuggable", &self.debuggable.then(|| "true".to_owned())),
             ("busy-poll", &self.busy_poll),
             ("ready-file", &self.ready_file),
         ];
@@ -128,7 +133,7 @@ pub(crate) fn serve(args: &Serve) -> Result<(), Failure> {
     }
     settings.read_environment(std::env::vars_os())?;
     args.flags.apply(&mut settings)?;
-    run(&serve_config(&settings)?, &settings, |_| {})
+    run(&load(&settings)?, &settings, |_| {})
 }
 
 /// Runs `dev`: as `serve`, with settings that suit one developer on one machine.
@@ -147,7 +152,7 @@ pub(crate) fn dev(args: &Dev) -> Result<(), Failure> {
     }
     settings.read_environment(std::env::vars_os())?;
     args.flags.apply(&mut settings)?;
-    let mut config = serve_config(&settings)?;
+    let mut config = load(&settings)?;
     http::suit_a_developer(&mut config, &settings);
     if settings.origin("cores") == Origin::Default {
         config.cores_if_new = 1;
@@ -198,6 +203,29 @@ fn run(
         );
     }
     boot::serve(config, greet).map_err(|error| start_failure::of(&error, &config.data_dir))
+}
+
+/// Reads keys and certificates with the memory closed. A broker without secrets opens it again, and stays easy to profile.
+fn load(settings: &Settings) -> Result<ServeConfig, Failure> {
+    let hidden = secrets::hide();
+    let config = logins::configure(serve_config(settings)?, settings)?;
+    let has_secrets = config.login || config.tls.is_some();
+    if has_secrets && !settings.is_on("debuggable") {
+        hidden.map_err(|error| {
+            Failure::new(
+                Kind::Failed,
+                "the broker cannot close its memory to other processes",
+            )
+            .why(error.to_string())
+            .fix("allow the system call prctl, or start with --debuggable")
+        })?;
+        return Ok(config);
+    }
+    if has_secrets {
+        tracing::warn!("debuggable: debuggers and core files reveal keys and passwords");
+    }
+    hidden.map_or(Ok(()), secrets::Hidden::undo)?;
+    Ok(config)
 }
 
 /// From settings to what `boot` needs.
@@ -318,5 +346,5 @@ fn resolve(listen: &Endpoint) -> Result<SocketAddr, Failure> {
 /// # Errors
 /// What a start would refuse.
 pub(crate) fn check(settings: &Settings) -> Result<(), Failure> {
-    serve_config(settings).map(drop)
+    load(settings).map(drop)
 }

@@ -68,7 +68,11 @@ impl Welcome<'_> {
         };
         let password = self.password.filter(|_| listener.login.has_sasl());
         let login = password.map_or_else(String::new, |password| {
-            format!(" --as admin --password-file '{}'", password.display())
+            // The file goes when the password is changed.
+            match password.exists() {
+                true => format!(" --as admin --password-file '{}'", password.display()),
+                false => " --as admin --password-file FILE".to_owned(),
+            }
         });
         format!("{files}{login}")
     }

@@ -117,7 +117,12 @@ const ROWS: &[Row] = &[
         Kind::Failed,
         "start the broker with --login",
     ),
-    (33, "UNSUPPORTED_SASL_MECHANISM", Kind::Denied, ""),
+    (
+        33,
+        "UNSUPPORTED_SASL_MECHANISM",
+        Kind::Denied,
+        "the command line logs in with SCRAM-SHA-512: add it to login.mechanisms",
+    ),
     (
         34,
         "ILLEGAL_SASL_STATE",
@@ -195,6 +200,24 @@ const ROWS: &[Row] = &[
         "SASL_AUTHENTICATION_FAILED",
         Kind::Denied,
         "check user and password; an administrator makes new ones: rapidmq user create NAME",
+    ),
+    (
+        62,
+        "DELEGATION_TOKEN_NOT_FOUND",
+        Kind::NotFound,
+        "rapidmq token list",
+    ),
+    (
+        64,
+        "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED",
+        Kind::Denied,
+        "log in with a password: tokens need a broker with logins, and a token cannot manage tokens",
+    ),
+    (
+        65,
+        "DELEGATION_TOKEN_AUTHORIZATION_FAILED",
+        Kind::Denied,
+        "log in with the password of the token's user, or as an administrator",
     ),
     (87, "INVALID_RECORD", Kind::Failed, ""),
     (

@@ -105,6 +105,15 @@ pub(crate) fn is_off(text: &str) -> bool {
     matches!(text, "" | "off")
 }
 
+/// A value as it may be shown: without the user and password of a URL (V6).
+pub(crate) fn without_credentials(text: &str) -> String {
+    let hidden = text.split_once("://").and_then(|(scheme, rest)| {
+        let (_, place) = rest.rsplit_once('@')?;
+        Some(format!("{scheme}://...@{place}"))
+    });
+    hidden.unwrap_or_else(|| text.to_owned())
+}
+
 fn check_address(text: &str) -> Result<(), String> {
     match Endpoint::parse(text)?.port {
         Some(_) => Ok(()),

@@ -105,7 +105,9 @@ pub(crate) fn roots(what: &'static str, pem: &[u8]) -> Result<Arc<RootCertStore>
     Ok(Arc::new(store))
 }
 
-pub(crate) fn provider() -> Arc<CryptoProvider> {
+/// The cryptography that rustls uses here.
+#[must_use]
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
 }
 

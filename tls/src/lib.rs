@@ -17,7 +17,7 @@ mod x509;
 
 pub use acceptor::{Acceptor, Material, Options, PostQuantum, Profile, Version};
 pub use clients::Refusal;
-pub use config::{Identity, TlsError, client_config, is_certificate_refused};
+pub use config::{Identity, TlsError, client_config, is_certificate_refused, provider};
 pub use rules::{RuleError, Rules};
 pub use rustls::pki_types::{CertificateDer, ServerName};
 pub use rustls::{ClientConfig, ClientConnection, ServerConfig, StreamOwned};

@@ -33,6 +33,8 @@ const TRUST: Duration = Duration::from_secs(7 * 24 * 3_600);
 pub(super) struct Guesser {
     pub(super) address: IpAddr,
     pub(super) name: Fingerprint,
+    /// A signature cannot be guessed, so a JWT neither uses nor waits for the budget of its network.
+    pub(super) is_jwt: bool,
 }
 
 impl Guesser {
@@ -72,6 +74,8 @@ pub(super) struct Charge {
 #[derive(Debug)]
 pub(super) struct Budget {
     guesses: Recent<Guesser, Guesses>,
+    /// A table of their own, so that a flood of them does not push out the guesses at passwords.
+    jwts: Recent<Guesser, Guesses>,
     networks: Recent<u64, Network>,
     trusted: Recent<Guesser, ()>,
 }
@@ -80,6 +84,7 @@ impl Budget {
     pub(super) const fn new() -> Self {
         Self {
             guesses: Recent::new(MEMORY),
+            jwts: Recent::new(MEMORY),
             networks: Recent::new(MEMORY),
             trusted: Recent::new(TRUST),
         }
@@ -143,10 +148,16 @@ impl Budget {
     }
 
     pub(super) fn trust(&mut self, now: Instant, guesser: Guesser) {
-        self.trusted.put(now, guesser, ());
+        if !guesser.is_jwt {
+            self.trusted.put(now, guesser, ());
+        }
     }
 
     fn read(&self, now: Instant, guesser: &Guesser) -> (Guesses, Network) {
+        if guesser.is_jwt {
+            let guesses = self.jwts.get(now, guesser).copied();
+            return (guesses.unwrap_or_default(), Network::default());
+        }
         let guesses = self.guesses.get(now, guesser);
         let network = self.networks.get(now, &network_of(guesser.address));
         let network = network.filter(|network| now < network.restored_at);
@@ -164,6 +175,9 @@ impl Budget {
     ) {
         let (mut guesses, mut network) = self.read(now, &guesser);
         change(&mut guesses, &mut network);
+        if guesser.is_jwt {
+            return self.jwts.put(now, guesser, guesses);
+        }
         self.guesses.put(now, guesser, guesses);
         self.networks.put(now, network_of(guesser.address), network);
     }

@@ -274,6 +274,7 @@ fn trying_many_names_exhausts_the_network_but_not_neighbours_or_known_clients() 
     assert_eq!(verdicts.filter(|one| one == "refused").count(), 100);
     assert_eq!(world.check(HOME, password("anna", "right")), "anna");
     assert_eq!(world.check(HOME, password("bert", "right")), "wait");
+    assert_eq!(world.check(HOME, bearer("valid.x")), "oauth:x");
     for user in ["bert", "admin"] {
         assert_eq!(world.check("10.0.0.2", password(user, "right")), user);
     }

@@ -10,9 +10,9 @@ use std::time::Duration;
 use api::Secret;
 use api::access::Proof;
 use api::error::MetadataError;
-use api::session::Job;
+use api::session::{Job, Parcel};
 use api::token::{
-    Asker, ID_CHARS, NewToken, PREFIX, TokenError, TokenReply, TokenRequest, TokenView,
+    Asker, ID_CHARS, NewToken, PREFIX, TOKEN_CHARS, TokenError, TokenReply, TokenRequest, TokenView,
 };
 use crypto::scram::{Hash, Verifier};
 use model::time::Timestamp;
@@ -24,12 +24,13 @@ use crate::metadata::{Image, MetadataCommand, User};
 
 const LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 const LIFETIME_MAX: Duration = Duration::from_secs(366 * 86_400);
-/// Characters of a token: its id and 160 secret bits. A multiple of four, because Kafka's API carries it as decoded base64.
-const TOKEN_CHARS: usize = 48;
 const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 
 /// The answer to a request, and the change that must be committed before it is given.
 pub type TokenPlan = (TokenReply, Option<MetadataCommand>);
+
+/// A token that is not stored yet, and its text.
+type Minted = (Box<Token>, Secret);
 
 impl Logins {
     /// Decides a request about tokens.
@@ -52,7 +53,7 @@ impl Logins {
                 Ok((TokenReply::Work(self.mint(view)), None))
             }
             TokenRequest::Store(minted) => {
-                let minted = minted.take::<(Box<Token>, Secret)>();
+                let minted = minted.take::<Minted>();
                 let minted = minted.filter(|(token, _)| manages(asker, &token.view.user));
                 let (token, text) = minted.ok_or(TokenError::Denied)?;
                 let reply = TokenReply::Created(Box::new(token.view.clone()), text);
@@ -115,15 +116,19 @@ impl Logins {
     }
 }
 
-/// A certificate with a user's name is not enough: its holder would keep the token after the certificate is revoked.
-fn manages(
-    Asker {
-        principal,
-        is_admin,
-    }: &Asker,
-    user: &str,
-) -> bool {
-    *is_admin || (principal.proof == Proof::Password && *principal.user == *user)
+/// The token that a job has made.
+pub(crate) fn minted(parcel: &Parcel) -> Option<&TokenView> {
+    parcel.peek::<Minted>().map(|(token, _)| &token.view)
+}
+
+/// Whether the asker may make, see and revoke the tokens of a user.
+pub(crate) fn manages(asker: &Asker, user: &str) -> bool {
+    match asker.principal.proof {
+        Proof::Password => asker.is_admin || *asker.principal.user == *user,
+        // A certificate with the user's name is not enough: its holder would keep the token after its revocation.
+        Proof::Certificate | Proof::Bearer | Proof::Broker => asker.is_admin,
+        Proof::None | Proof::AccessToken => false,
+    }
 }
 
 /// Everything about a new token but its id.

@@ -22,14 +22,6 @@ pub(super) struct Decoys {
 }
 
 impl Decoys {
-    pub(super) fn learn(&mut self, hash: Hash, verifier: &Verifier) {
-        self.secret
-            .get_or_insert_with(|| Fingerprints::new(&verifier.server_key).of(&[b"decoys"]));
-        let key = (verifier.shape(), hash);
-        let count = self.shapes.get(&key).map_or(1, |count| count + 1);
-        self.shapes.insert_mut(key, count);
-    }
-
     pub(super) fn forget(&mut self, hash: Hash, verifier: &Verifier) {
         let key = (verifier.shape(), hash);
         match self.shapes.get(&key).copied() {
@@ -46,6 +38,22 @@ impl std::fmt::Debug for Decoys {
 }
 
 impl Image {
+    pub(super) fn learn_verifier(&mut self, hash: Hash, verifier: &Verifier) {
+        let Decoys { secret, shapes } = &mut self.decoys;
+        // Without the random incarnation a stranger could test guesses of that password against a decoy, offline.
+        let incarnation = self
+            .brokers
+            .values()
+            .next()
+            .map(|broker| broker.incarnation);
+        secret.get_or_insert_with(|| {
+            Fingerprints::new(&verifier.server_key).of(&[&incarnation.unwrap_or_default()])
+        });
+        let key = (verifier.shape(), hash);
+        let count = shapes.get(&key).map_or(1, |count| count + 1);
+        shapes.insert_mut(key, count);
+    }
+
     /// A verifier that no password fits, and that looks like those of most users.
     #[must_use]
     pub fn decoy(&self, hash: Hash, name: &str) -> Verifier {

@@ -165,7 +165,7 @@ impl Image {
             self.decoys.forget(change.hash, old);
         }
         if let Some(new) = &change.verifier {
-            self.decoys.learn(change.hash, new);
+            self.learn_verifier(change.hash, new);
         }
         match change.hash {
             Hash::Sha256 => user.sha256.clone_from(&change.verifier),

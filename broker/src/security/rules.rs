@@ -122,6 +122,7 @@ pub(super) fn failures(reply: &Reply) -> Vec<Option<String>> {
         Reply::Acl(AclReply::Deleted(each)) => each.iter().map(why).collect(),
         Reply::Partition(PartitionReply::RecordsDeleted(result)) => vec![why(result)],
         Reply::Partition(PartitionReply::TransactionEnded(result)) => vec![why(result)],
+        Reply::Login(LoginReply::Tokens(result)) => vec![why(result)],
         Reply::Group(GroupReply::Deleted(result)) => vec![why(result)],
         Reply::Group(GroupReply::OffsetsDeleted(result)) => vec![why(result)],
         _ => Vec::new(),

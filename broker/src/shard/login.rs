@@ -27,6 +27,9 @@ impl Shard {
                     meters: &self.meters,
                 };
                 let step = self.logins.step(scene, input);
+                if let Some(event) = self.logins.poll_failure() {
+                    self.audit(now, event);
+                }
                 self.reply(origin, LoginReply::Step(step));
             }
             LoginCommand::Tokens { request, asker } => {

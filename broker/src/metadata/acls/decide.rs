@@ -57,7 +57,13 @@ impl Image {
     #[must_use]
     pub fn knows(&self, principal: &Principal) -> bool {
         match principal.proof {
-            Proof::Password | Proof::AccessToken => self.user(&principal.user).is_some(),
+            Proof::Password | Proof::AccessToken => {
+                let is_revoked = principal
+                    .token
+                    .as_ref()
+                    .is_some_and(|id| self.token(id).is_none());
+                self.user(&principal.user).is_some() && !is_revoked
+            }
             Proof::None | Proof::Certificate | Proof::Bearer | Proof::Broker => true,
         }
     }

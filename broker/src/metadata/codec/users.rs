@@ -94,7 +94,7 @@ pub(super) fn take_user(from: &mut Reader<'_>, image: &mut Image) -> Result<(), 
         });
     }
     for (hash, verifier) in user.verifiers() {
-        image.decoys.learn(hash, verifier);
+        image.learn_verifier(hash, verifier);
     }
     image.users.insert_mut(name, user);
     Ok(())

@@ -7,13 +7,18 @@
 
 use std::sync::Arc;
 
-use api::access::Operation::{Alter, AlterConfigs, Describe, DescribeConfigs};
+use api::access::Denied;
+use api::access::Operation::{Alter, AlterConfigs, CreateTokens, Describe, DescribeConfigs};
 use api::access::Resource::Cluster;
 use api::quota::{QuotaChange, Whom};
-use api::token::Asker;
+use api::token::{Asker, TokenRequest};
 use api::{AclCommand, ClusterCommand, LoginCommand, QuotaCommand, SurveyCommand};
+use model::time::words::date_text;
 
 use super::{Judge, Review, Ruling, broker_only, needs};
+use crate::login::has_old_password;
+use crate::login::tokens::{manages, minted};
+use crate::metadata::acls::Decision;
 
 pub(super) fn cluster(judge: &mut Judge<'_>, command: &ClusterCommand) -> Ruling {
     match command {
@@ -50,15 +55,18 @@ pub(super) fn quota(judge: &mut Judge<'_>, command: &QuotaCommand) -> Ruling {
 pub(super) fn login(judge: &mut Judge<'_>, command: &mut LoginCommand) -> Ruling {
     match command {
         LoginCommand::Step { .. } => Ok(Review::None),
-        LoginCommand::Tokens { asker, .. } => {
-            *asker = Some(Asker {
+        LoginCommand::Tokens { asker, request } => {
+            require_current_password(judge)?;
+            let asker = asker.insert(Asker {
                 principal: Arc::clone(&judge.identity.principal),
                 is_admin: judge.permits(Alter, Cluster),
             });
+            audit_tokens(judge, asker, request);
             Ok(Review::None)
         }
         LoginCommand::Users(_) => needs(judge, Describe, Cluster),
         LoginCommand::Alter(changes) => {
+            require_current_password(judge)?;
             let changes = changes.iter().map(|change| {
                 let action = if change.credential.is_some() {
                     "SET_PASSWORD"
@@ -77,16 +85,64 @@ pub(super) fn login(judge: &mut Judge<'_>, command: &mut LoginCommand) -> Ruling
     }
 }
 
+/// A connection outlives a change of its password, as in Kafka. A thief must not use it to make a new way in.
+fn require_current_password(judge: &mut Judge<'_>) -> Result<(), Denied> {
+    if has_old_password(judge.image, &judge.identity.principal) {
+        let rule = "the password was changed after this login".to_owned();
+        return Err(judge.deny(Alter, Cluster, rule));
+    }
+    Ok(())
+}
+
+/// `login::tokens` refuses by the same rule, with errors that hide other users' tokens.
+fn audit_tokens(judge: &mut Judge<'_>, asker: &Asker, request: &TokenRequest) {
+    let (user, change) = match request {
+        TokenRequest::List => return,
+        TokenRequest::Create(new) => (new.user.as_deref(), None),
+        TokenRequest::Store(parcel) => (None, minted(parcel).map(|view| ("CREATE_TOKEN", view))),
+        TokenRequest::Revoke(id) => (
+            None,
+            judge
+                .image
+                .token(id)
+                .map(|token| ("REVOKE_TOKEN", &token.view)),
+        ),
+    };
+    let user = user
+        .or(change.map(|(_, view)| &*view.user))
+        .unwrap_or(&asker.principal.user);
+    if !manages(asker, user) {
+        judge.deny(
+            CreateTokens,
+            Cluster,
+            "this login may not manage the tokens of that user".to_owned(),
+        );
+    } else if let Some((action, view)) = change {
+        let decision = match asker.is_admin {
+            true => judge.decide(Alter, Cluster),
+            false => Decision::Allowed("the user's own token"),
+        };
+        let detail = format!(
+            "user={user} roles={} expires={}",
+            view.roles.join(","),
+            date_text(view.expires_ms)
+        );
+        judge.change((action, format!("token:{}", view.id)), decision, detail);
+    }
+}
+
 pub(super) fn acl(judge: &mut Judge<'_>, command: &AclCommand) -> Ruling {
     match command {
         AclCommand::Describe(_) => judge.require(Describe, Cluster)?,
         AclCommand::Create(acls) => {
+            require_current_password(judge)?;
             let changes = acls
                 .iter()
                 .map(|acl| ("CREATE_ACL", acl.resources(), acl.to_string()));
             judge.require_changes(Alter, changes)?;
         }
         AclCommand::Delete(filters) => {
+            require_current_password(judge)?;
             let changes = filters
                 .iter()
                 .map(|filter| ("DELETE_ACLS", Cluster.to_string(), filter.to_string()));
