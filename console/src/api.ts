@@ -16,9 +16,12 @@ const unreachable = (why: string): Problem => ({
   why: 'it stopped, or the network between is cut', fix: 'this page tries again by itself',
 })
 
-export async function ask<T>(path: string, options: { method?: string; body?: unknown; signal?: AbortSignal } = {}): Promise<T> {
-  const { method = 'GET', body, signal } = options
-  const request: RequestInit = { method, headers: { accept: 'application/json' } }
+/** Fires `missing` when the broker wants a login. */
+export const logins = new EventTarget()
+
+export async function ask<T>(path: string, options: { method?: string; body?: unknown; signal?: AbortSignal; authorization?: string } = {}): Promise<T> {
+  const { method = 'GET', body, signal, authorization } = options
+  const request: RequestInit = { method, headers: { accept: 'application/json', ...(authorization && { authorization }) } }
   if (signal) request.signal = signal
   if (body !== undefined) {
     request.body = JSON.stringify(body)
@@ -31,6 +34,7 @@ export async function ask<T>(path: string, options: { method?: string; body?: un
     if (signal?.aborted) throw error
     throw new Failure(unreachable(String(error)))
   }
+  if (response.status === 401) logins.dispatchEvent(new Event('missing'))
   const text = await response.text()
   const answer = text ? JSON.parse(text) : null
   // Health answers 503 with its checks, which is no failure of the question.
@@ -43,25 +47,29 @@ export const query = (values: Record<string, string | number | boolean | null | 
   return pairs.length ? `?${new URLSearchParams(pairs.map(([name, value]) => [name, String(value)]))}` : ''
 }
 
+const isDenial = (error: Failure | null) => error instanceof Failure && [401, 403].includes(error.problem.status)
+
 /** Asks again every so many seconds while the page is seen; old values stay until new ones come. */
 export const useAsk = <T>(path: string | null, seconds = 5) =>
   useQuery<T, Failure>({
     queryKey: ['ask', path],
     queryFn: ({ signal }) => ask<T>(path ?? '', { signal }),
     enabled: path !== null,
-    refetchInterval: seconds * 1000,
+    // Every denial is an event of the audit log, so a page does not repeat one by itself.
+    refetchInterval: ({ state }) => !isDenial(state.error) && seconds * 1000,
+    retry: (failures, error) => failures < 1 && !isDenial(error),
     placeholderData: keepPreviousData,
   })
 
 export interface Cluster {
   cluster: string; name: string; colour: string | null; production: boolean; alerts: number; kafka: string; broker: number; version: string
-  console: string; uptime_seconds: number; data_directory: string; cores: number; topics: number; partitions: number
+  console: string; uptime_seconds: number; data_directory: string | null; cores: number; topics: number; partitions: number
 }
 export interface Page<T> { items: T[]; total: number; of: number; next: number | null }
 export interface List<T> { items: T[]; total: number }
 export interface Topic {
   name: string; internal: boolean; partitions: number; records: number; size_bytes: number; newest: string | null; groups: number | null
-  records_in_per_second: number | null; bytes_in_per_second: number | null; bytes_out_per_second: number | null
+  records_in_per_second: number | null; bytes_in_per_second: number | null; bytes_out_per_second: number | null; may?: Right[]
 }
 export interface Partition {
   partition: number; leader: number | null; core: number | null; start: number | null; end: number | null; size_bytes: number | null; newest: string | null
@@ -78,9 +86,9 @@ export interface GroupPartition {
   topic: string; partition: number; committed: number; start: number | null; end: number | null
   lag_records: number | null; lag_bytes: number | null; lag_seconds: number | null
 }
-export interface GroupDetails extends Lag { name: string; state: string; protocol: string; members: Member[]; partitions: GroupPartition[] }
+export interface GroupDetails extends Lag { name: string; state: string; protocol: string; members: Member[]; partitions: GroupPartition[]; may: Right[] }
 export interface Step { what: string; before: unknown; after: unknown; effect: string }
-export interface Change { id: number; time: string; what: string; state: 'waiting' | 'done' | 'undone'; undo_until: string | null }
+export interface Change { id: number; time: string; what: string; by: string | null; state: 'waiting' | 'done' | 'undone'; undo_until: string | null }
 export interface Changed { plan: Step[]; change?: Change; problem?: Problem | null }
 export type Value = { type: 'string'; data: string } | { type: 'binary'; data: string } | { type: 'json'; text: string } | { type: 'cut'; bytes: number } | null
 export interface Header { name: string; value: Value }
@@ -117,3 +125,14 @@ export interface Core {
   device_write_seconds: Times; device_read_seconds: Times; [name: string]: unknown
 }
 export interface Times { count: number; p50: number | null; p99: number | null; p999: number | null }
+export type Right = 'READ' | 'WRITE' | 'CREATE' | 'DELETE' | 'ALTER' | 'DESCRIBE' | 'DESCRIBE_CONFIGS' | 'ALTER_CONFIGS'
+export interface Me { user: string | null; proof: string; roles: string[]; address: string; session: boolean; expires: string | null; may: Right[]; reads_audit: boolean }
+export interface User { name: string; mechanisms: string[]; roles: string[] }
+export interface Role { name: string; built_in: boolean; members: string[]; entries: number }
+export interface Acl { principal: string; permission: string; operation: string; type: string; name: string; pattern: 'literal' | 'prefixed'; host: string }
+export interface Verdict { allowed: boolean; rule: string }
+export interface Token { id: string; user: string; creator: string; roles: string[]; created: string; expires: string; token?: string }
+export interface AuditEvent {
+  seq: number; time: string; principal: string; address: string; action: string; resource: string; result: 'allowed' | 'denied' | 'failed'; rule: string; detail?: string; count: number
+}
+export interface AuditEvents { items: AuditEvent[]; next: number | null }

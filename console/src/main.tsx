@@ -5,6 +5,7 @@ import { createRootRoute, createRoute, createRouter, lazyRouteComponent as later
 import { StrictMode } from 'react'
 import { createRoot } from 'react-dom/client'
 import { Frame } from './frame/Frame'
+import { Gate } from './frame/Gate'
 import { Toasts } from './frame/toasts'
 import { start } from './i18n'
 import { Group } from './pages/Group'
@@ -26,6 +27,7 @@ const page = (path: string, component: RouteComponent) => createRoute({ getParen
 const tree = root.addChildren([
   page('/', Overview), page('/latency', Latency), page('/topics', Topics), page('/topics/$topic', Topic), page('/groups', Groups),
   page('/groups/$group', Group), page('/cores', later(() => import('./pages/Cores'), 'Cores')), page('/alerts', later(() => import('./pages/Alerts'), 'Alerts')), page('/doctor', later(() => import('./pages/Doctor'), 'Doctor')), page('/bench', later(() => import('./pages/Bench'), 'Bench')), page('/events', later(() => import('./pages/Events'), 'Events')), page('/configuration', later(() => import('./pages/Configuration'), 'Configuration')), page('/api', later(() => import('./pages/Api'), 'Api')),
+  page('/security', later(() => import('./pages/Security'), 'Security')),
 ])
 const router = createRouter({
   routeTree: tree,
@@ -37,7 +39,7 @@ const router = createRouter({
     return pairs.length ? `?${new URLSearchParams(pairs as [string, string][])}` : ''
   },
 })
-const client = new QueryClient({ defaultOptions: { queries: { retry: 1, retryDelay: 1000, staleTime: 500, refetchOnWindowFocus: true } } })
+const client = new QueryClient({ defaultOptions: { queries: { retryDelay: 1000, staleTime: 500, refetchOnWindowFocus: true } } })
 
 await start()
 const place = document.getElementById('console')
@@ -45,7 +47,7 @@ if (place) {
   createRoot(place).render(
     <StrictMode>
       <QueryClientProvider client={client}>
-        <Toasts><RouterProvider router={router} /></Toasts>
+        <Gate><Toasts><RouterProvider router={router} /></Toasts></Gate>
       </QueryClientProvider>
     </StrictMode>,
   )

@@ -6,12 +6,13 @@ import { query, useAsk, type Group, type Page, type Topic } from '../api'
 import { short } from '../format'
 import { Icon, type Sign } from '../parts/Icon'
 import { useLagWords } from '../parts/said'
-import { places } from './Frame'
+import { usePlaces } from './Frame'
 
 interface Found { name: string; note: string; sign: Sign; go: () => void; isName?: boolean }
 
 export function Find({ onClose }: { onClose: () => void }) {
   const { t } = useTranslation()
+  const places = usePlaces()
   const navigate = useNavigate()
   const lag = useLagWords()
   const place = useRef<HTMLDialogElement>(null)

@@ -2,42 +2,40 @@
 import { Link, Outlet, useNavigate, useRouterState } from '@tanstack/react-router'
 import { useEffect, useRef, useState } from 'react'
 import { useTranslation } from 'react-i18next'
-import { useAsk, type Cluster, type Health } from '../api'
+import { useAsk, type Cluster, type Health, type Right } from '../api'
 import { clock, duration } from '../format'
-import { languages, speak } from '../i18n'
 import { Icon, type Sign } from '../parts/Icon'
+import { Locked } from '../parts/said'
+import { Account } from './Account'
 import { Find } from './Find'
+import { useMay, useMe } from './me'
+import { Preferences } from './Preferences'
 import { ranges, useView } from './view'
 
-export interface Place { to: string; name: string; sign: Sign; key: string }
-export const places: Place[][] = [
-  [{ to: '/', name: 'Overview', sign: 'overview', key: 'o' }, { to: '/latency', name: 'Latency', sign: 'latency', key: 'l' }],
+export interface Place { to: string; name: string; sign: Sign; key: string; needs?: Right }
+const places: Place[][] = [
+  [{ to: '/', name: 'Overview', sign: 'overview', key: 'o' }, { to: '/latency', name: 'Latency', sign: 'latency', key: 'l', needs: 'DESCRIBE' }],
   [{ to: '/topics', name: 'Topics', sign: 'topics', key: 't' }, { to: '/groups', name: 'Groups', sign: 'groups', key: 'g' }],
   [
-    { to: '/cores', name: 'Cores and storage', sign: 'cores', key: 'c' },
-    { to: '/alerts', name: 'Alerts', sign: 'alerts', key: 'w' },
-    { to: '/doctor', name: 'Doctor', sign: 'doctor', key: 'd' },
-    { to: '/bench', name: 'Bench', sign: 'bench', key: 'b' },
+    { to: '/cores', name: 'Cores and storage', sign: 'cores', key: 'c', needs: 'DESCRIBE' },
+    { to: '/alerts', name: 'Alerts', sign: 'alerts', key: 'w', needs: 'DESCRIBE' },
+    { to: '/doctor', name: 'Doctor', sign: 'doctor', key: 'd', needs: 'DESCRIBE' },
+    { to: '/bench', name: 'Bench', sign: 'bench', key: 'b', needs: 'DESCRIBE' },
     { to: '/events', name: 'Events', sign: 'events', key: 'e' },
-    { to: '/configuration', name: 'Configuration', sign: 'configuration', key: 's' },
+    { to: '/configuration', name: 'Configuration', sign: 'configuration', key: 's', needs: 'DESCRIBE_CONFIGS' },
+    { to: '/security', name: 'Security', sign: 'security', key: 'u' },
     { to: '/api', name: 'API', sign: 'api', key: 'a' },
   ],
 ]
 
-const rangeNames: Record<string, string> = { '15m': 'Last 15 min', '1h': 'Last hour', '6h': 'Last 6 hours', '1d': 'Last day', '7d': 'Last 7 days' }
-
-function useTheme(): () => void {
-  const dark = matchMedia('(prefers-color-scheme: dark)')
-  const [theme, set] = useState(localStorage.getItem('theme') ?? (dark.matches ? 'dark' : 'light'))
-  useEffect(() => {
-    document.documentElement.dataset.theme = theme
-  }, [theme])
-  return () => {
-    const next = theme === 'dark' ? 'light' : 'dark'
-    localStorage.setItem('theme', next)
-    set(next)
-  }
+/** The pages that this user can open. */
+export function usePlaces(): Place[][] {
+  const may = useMay()
+  const hasLogins = Boolean(useMe()?.user)
+  return places.map((group) => group.filter((place) => (place.needs ? may(place.needs) : place.to !== '/security' || hasLogins)))
 }
+
+const rangeNames: Record<string, string> = { '15m': 'Last 15 min', '1h': 'Last hour', '6h': 'Last 6 hours', '1d': 'Last day', '7d': 'Last 7 days' }
 
 /** `g` and a letter go to a page, `/` and Ctrl K open the search. Whoever types means the letter. */
 function useKeys(find: () => void) {
@@ -70,7 +68,7 @@ function Status({ cluster, isLost }: { cluster: Cluster | undefined; isLost: boo
   const { t } = useTranslation()
   const health = useAsk<Health>('health/ready', 5)
   const failed = health.data?.checks.filter((check) => !check.ok) ?? []
-  const [mood, said] = isLost ? ['bad', t('does not answer')] : failed.length ? ['warn', failed[0]?.found ?? ''] : ['', t('Serving')]
+  const [mood, said] = isLost ? ['bad', t('does not answer')] : health.data?.ok === false ? ['warn', failed[0]?.found ?? t('Not ready')] : ['', t('Serving')]
   return (
     <div className="cluster" data-colour={cluster?.colour ?? undefined}>
       <i className={`dot ${mood}`} /><b translate="no">{cluster?.name ?? 'RapidMQ'}</b>
@@ -82,11 +80,12 @@ function Status({ cluster, isLost }: { cluster: Cluster | undefined; isLost: boo
 
 function Side({ cluster }: { cluster: Cluster | undefined }) {
   const { t } = useTranslation()
+  const shown = usePlaces()
   const here = useRouterState({ select: (state) => state.location.pathname })
   const isHere = (to: string) => (to === '/' ? here === '/' : here === to || here.startsWith(`${to}/`))
   return (
     <nav className="side" aria-label={t('Pages')}>
-      {places.map((group) => (
+      {shown.map((group) => (
         <ul key={group[0]?.to}>
           {group.map((place) => (
             <li key={place.to}>
@@ -104,8 +103,10 @@ function Side({ cluster }: { cluster: Cluster | undefined }) {
 }
 
 export function Frame() {
-  const { t, i18n } = useTranslation()
-  const turn = useTheme()
+  const { t } = useTranslation()
+  const may = useMay()
+  const here = useRouterState({ select: (state) => state.location.pathname })
+  const closed = places.flat().find((place) => place.to === here && place.needs && !may(place.needs))
   const [isFinding, finding] = useState(false)
   const [view, setView] = useView()
   const cluster = useAsk<Cluster>('v1/cluster', 5)
@@ -130,13 +131,8 @@ export function Frame() {
               {ranges.map((range) => <option key={range} value={range}>{t(rangeNames[range] ?? range)}</option>)}
             </select>
           </label>
-          <label className="field"><span className="unseen">{t('Language')}</span>
-            <select value={i18n.language} translate="no" onChange={(event) => { localStorage.setItem('language', event.target.value); void speak(event.target.value) }}>
-              {Object.entries(languages).map(([code, name]) => <option key={code} value={code}>{name}</option>)}
-              {i18n.language === 'xx' && <option value="xx">xx</option>}
-            </select>
-          </label>
-          <button type="button" className="btn bare icon" aria-label={t('Theme')} onClick={turn}><Icon of="theme" /></button>
+          <Preferences />
+          <Account />
         </div>
       </header>
       <div className="body">
@@ -155,7 +151,7 @@ export function Frame() {
               <button type="button" className="btn bare" onClick={() => void cluster.refetch()}>{t('Try now')}</button>
             </div>
           )}
-          <Outlet />
+          {closed ? <div className="stack"><h1>{t(closed.name)}</h1><section className="panel"><Locked needs={`${closed.needs} cluster`} /></section></div> : <Outlet />}
         </main>
       </div>
       {isFinding && <Find onClose={() => finding(false)} />}

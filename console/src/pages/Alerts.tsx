@@ -4,6 +4,7 @@ import { Link } from '@tanstack/react-router'
 import { useState } from 'react'
 import { useTranslation } from 'react-i18next'
 import { ask, useAsk, type Alert, type Alerts as All, type Failure, type List, type Rule, type Sink } from '../api'
+import { useMay } from '../frame/me'
 import { useTell } from '../frame/toasts'
 import { useView } from '../frame/view'
 import { clock, decimal } from '../format'
@@ -17,13 +18,14 @@ type Tab = keyof typeof tabs
 
 export function Alerts() {
   const { t } = useTranslation()
+  const seesSinks = useMay()('ALTER')
   const [view] = useView()
   const tab = (view.tab ?? 'now') as Tab
   return (
     <>
       <div className="head" style={{ marginBlockEnd: 4 }}><h1>{t('Alerts')}</h1></div>
       <nav className="tabs" aria-label={t('Parts of the page')}>
-        {Object.entries(tabs).map(([key, title]) => (
+        {Object.entries(tabs).filter(([key]) => key !== 'sinks' || seesSinks).map(([key, title]) => (
           <Link key={key} to="/alerts" search={(key === 'now' ? {} : { tab: key }) as never} activeOptions={{ exact: true, includeSearch: true }} aria-current={key === tab ? 'page' : undefined}>{t(title)}</Link>
         ))}
       </nav>
@@ -34,6 +36,7 @@ export function Alerts() {
 
 function Listed({ isPast }: { isPast: boolean }) {
   const { t } = useTranslation()
+  const alters = useMay()('ALTER_CONFIGS')
   const client = useQueryClient()
   const alerts = useAsk<All>('v1/alerts')
   const rows = isPast ? alerts.data?.past : alerts.data?.items.toSorted((a, b) => Number(b.state === 'firing') - Number(a.state === 'firing'))
@@ -54,7 +57,7 @@ function Listed({ isPast }: { isPast: boolean }) {
             { title: t('What to do'), className: 'words', show: (alert) => <span translate="no">{alert.fix}</span> },
             isPast
               ? { title: t('Until'), show: (alert) => alert.until && clock(alert.until) }
-              : { title: t('Silence'), show: (alert) => <button type="button" className="link" onClick={() => void silence(alert)}>{alert.silent_until ? t('Silent until {{time}}. End', { time: clock(alert.silent_until) }) : t('Silent for 2 h')}</button> },
+              : { title: t('Silence'), show: (alert) => <button type="button" className="link" disabled={!alters} onClick={() => void silence(alert)}>{alert.silent_until ? t('Silent until {{time}}. End', { time: clock(alert.silent_until) }) : t('Silent for 2 h')}</button> },
           ]} />
         )}
       </Answered>
@@ -64,11 +67,12 @@ function Listed({ isPast }: { isPast: boolean }) {
 
 function Rules() {
   const { t } = useTranslation()
+  const alters = useMay()('ALTER_CONFIGS')
   const rules = useAsk<List<Rule>>('v1/alert-rules', 30)
   const [edited, edit] = useState<Rule | 'new' | null>(null)
   return (
     <section className="panel">
-      <header><h2>{t('Rules')}</h2><button type="button" className="btn main" onClick={() => edit('new')}>{t('New rule…')}</button></header>
+      <header><h2>{t('Rules')}</h2>{alters && <button type="button" className="btn main" onClick={() => edit('new')}>{t('New rule…')}</button>}</header>
       <Answered error={rules.error} retry={rules.refetch}>
         <Table name={t('Rules')} rows={rules.data?.items} keyOf={(rule) => rule.name} columns={[
           { title: t('Name'), show: (rule) => <b className={rule.off ? 'muted' : 'strong'} translate="no">{rule.name}</b> },
@@ -77,7 +81,7 @@ function Rules() {
           { title: t('For'), show: (rule) => <span translate="no">{rule.for}</span> },
           { title: t('Severity'), show: (rule) => t(rule.severity) },
           { title: t('What to do'), className: 'words', show: (rule) => <span className="muted" translate="no">{rule.about}</span> },
-          { title: t('Change'), show: (rule) => <button type="button" className="link" aria-label={t('Change {{name}}', { name: rule.name })} onClick={() => edit(rule)}>{rule.off ? t('rests') : t('Change…')}</button> },
+          { title: t('Change'), show: (rule) => <button type="button" className="link" aria-label={t('Change {{name}}', { name: rule.name })} disabled={!alters} onClick={() => edit(rule)}>{rule.off ? t('rests') : t('Change…')}</button> },
         ]} />
       </Answered>
       {edited && <EditRule rule={edited === 'new' ? null : edited} onClose={() => edit(null)} />}

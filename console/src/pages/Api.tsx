@@ -2,6 +2,7 @@
 import { useState, type FormEvent } from 'react'
 import { useTranslation } from 'react-i18next'
 import { query, useAsk } from '../api'
+import { useMe } from '../frame/me'
 import { useView } from '../frame/view'
 import { home } from '../home'
 import { Answered, Command } from '../parts/said'
@@ -18,6 +19,7 @@ interface Found { method: string; path: string; operation: Operation }
 
 const examples: Record<string, unknown> = {
   NewTopic: { name: 'orders', partitions: 3, configs: { 'retention.ms': 3600000 } }, TopicChanges: { configs: { 'retention.ms': 3600000 } },
+  Acl: { principal: 'User:anna', operation: 'READ', type: 'topic', name: 'orders' }, NewToken: { ttl: '30d', roles: ['consumer'] },
   Move: { to: '@-1h' }, Purge: { before: 'end', after: '10m' }, NewRecords: { records: [{ key: 'k', value: { px: 101.5 } }] }, Settings: { 'log.retention.ms': '604800000' },
 }
 
@@ -58,6 +60,7 @@ function One({ found, isOpen, onToggle }: { found: Found; isOpen: boolean; onTog
 
 function Try({ found: { method, path, operation } }: { found: Found }) {
   const { t } = useTranslation()
+  const user = useMe()?.user
   const schema = operation.requestBody?.content['application/json']?.schema.$ref?.split('/').pop()
   const [values, set] = useState<Record<string, string>>(operation.parameters?.some((one) => one.name === 'dry_run') ? { dry_run: 'true' } : {})
   const [body, write] = useState(schema ? JSON.stringify(examples[schema] ?? {}, null, 2) : '')
@@ -75,7 +78,7 @@ function Try({ found: { method, path, operation } }: { found: Found }) {
   }
   return (
     <form className="pad stack" onSubmit={(event) => void send(event)}>
-      {operation['x-needs'] && <p className="muted">{t('Needs the right {{right}} once there are logins.', { right: operation['x-needs'] })}</p>}
+      {user && operation['x-needs'] && operation['x-needs'] !== 'login' && <p className="muted">{t('This needs the right {{right}}.', { right: operation['x-needs'] })}</p>}
       {parameters.map((one) => (
         <label key={one.name} className="bar"><b className="strong" style={{ width: 96 }} translate="no">{one.name}</b>
           <span className="field" style={{ width: 240 }}>
@@ -87,7 +90,7 @@ function Try({ found: { method, path, operation } }: { found: Found }) {
         </label>
       ))}
       {schema && <label><span className="label">{t('Body')}</span><span className="field area"><textarea translate="no" value={body} spellCheck={false} onChange={(event) => write(event.target.value)} /></span></label>}
-      <Command>{`curl ${method === 'GET' ? '' : `-X ${method} `}${quoted(address)}${json}`}</Command>
+      <Command>{`curl ${user ? `-u ${quoted(user)} ` : ''}${method === 'GET' ? '' : `-X ${method} `}${quoted(address)}${json}`}</Command>
       <p><button type="submit" className="btn main" disabled={!isReady}>{t('Send')}</button></p>
       {answer && <><p role="status"><b className="strong">{answer.status}</b></p><pre className="mono" translate="no" style={{ maxHeight: 400, overflow: 'auto', whiteSpace: 'pre-wrap', overflowWrap: 'anywhere' }}>{answer.text}</pre></>}
     </form>

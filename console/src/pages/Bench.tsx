@@ -4,6 +4,7 @@ import { Link } from '@tanstack/react-router'
 import { useState, type FormEvent } from 'react'
 import { useTranslation } from 'react-i18next'
 import { ask, query, useAsk, type Benchmark, type Failure, type List, type Load, type Measured, type MeasuredLoad, type Problem, type Scale } from '../api'
+import { useMay } from '../frame/me'
 import { useView } from '../frame/view'
 import { bytes, clock, count, decimal, duration, percent, short } from '../format'
 import { home } from '../home'
@@ -45,6 +46,7 @@ export function Bench() {
 
 function Start({ isScale, running }: { isScale: boolean; running: Benchmark | undefined }) {
   const { t } = useTranslation()
+  const alters = useMay()('ALTER')
   const client = useQueryClient()
   const [, setView] = useView()
   const [picked, pick] = useState<string[]>(isScale ? [...patterns] : ['steady'])
@@ -85,8 +87,8 @@ function Start({ isScale, running }: { isScale: boolean; running: Benchmark | un
         <div><span className="label">{t('Acknowledged by')}</span><Choice name={t('Acknowledged by')} value={acks} all={{ all: t('all'), 1: t('leader'), 0: t('nobody') }} onChange={confirm} /></div>
         <Field name={t('Seconds each')}><input value={seconds} size={4} inputMode="numeric" onChange={(event) => last(event.target.value)} /></Field>
         {running
-          ? <button type="button" className="btn" onClick={() => void change(() => ask<Benchmark>(`v1/benchmarks/${running.id}/stop`, { method: 'POST' }))}>{t('Stop')}</button>
-          : <button type="submit" className="btn main" disabled={loads === 0}>{t('Run')}</button>}
+          ? <button type="button" className="btn" disabled={!alters} onClick={() => void change(() => ask<Benchmark>(`v1/benchmarks/${running.id}/stop`, { method: 'POST' }))}>{t('Stop')}</button>
+          : <button type="submit" className="btn main" disabled={loads === 0 || !alters}>{t('Run')}</button>}
       </div>
       <p className="pad muted" style={{ paddingBlockStart: 0 }}>
         {t('{{count, number}} loads, about {{time}}.', { count: loads, time: duration(loads * Number(seconds) * 1.3) })}{' '}

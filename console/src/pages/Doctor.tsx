@@ -2,6 +2,7 @@
 import { useState } from 'react'
 import { useTranslation } from 'react-i18next'
 import { Failure, useAsk, type Finding, type Health, type List, type Problem } from '../api'
+import { useMay } from '../frame/me'
 import { home } from '../home'
 import { Icon } from '../parts/Icon'
 import { Answered, Refusal } from '../parts/said'
@@ -11,6 +12,7 @@ const moods = { ok: 'ok', warning: 'warn', blocking: 'bad' } as const
 
 export function Doctor() {
   const { t } = useTranslation()
+  const may = useMay()
   // It measures the device: now and then is enough.
   const doctor = useAsk<List<Finding>>('v1/doctor', 600)
   const health = useAsk<Health>('health/ready')
@@ -33,7 +35,7 @@ export function Doctor() {
         <h1>{t('Doctor')}</h1>
         <span className="muted grow" role="status">{all ? (bad ? t('{{count, number}} findings', { count: bad }) : t('All is well.')) : t('Looking…')}</span>
         <button type="button" className="btn" onClick={() => void doctor.refetch()}>{t('Look again')}</button>
-        <button type="button" className="btn" onClick={() => void bundle()} title={t('Configuration, metrics, alerts and log, without records and secrets.')}>{t('Archive for support')}</button>
+        {may('ALTER') && <button type="button" className="btn" onClick={() => void bundle()} title={t('Configuration, metrics, alerts and log, without records and secrets.')}>{t('Archive for support')}</button>}
       </div>
       {problem && <Refusal problem={problem} />}
       <section className="panel">

@@ -29,8 +29,8 @@ export function Group() {
       <div className="head" style={{ margin: 0 }}>
         <h1 translate="no">{name}</h1>{data && <State of={data.state} />}
         <span className="muted grow">{data && [data.protocol, t('{{count}} members', { count: data.members.length }), lag(data)].filter(Boolean).join(' · ')}</span>
-        <button type="button" className="btn danger" onClick={() => act('delete')}>{t('Delete…')}</button>
-        <button type="button" className="btn" disabled={!data} onClick={() => act('move')}>{t('Move offsets…')}</button>
+        {data?.may.includes('DELETE') && <button type="button" className="btn danger" onClick={() => act('delete')}>{t('Delete…')}</button>}
+        {data?.may.includes('READ') && <button type="button" className="btn" onClick={() => act('move')}>{t('Move offsets…')}</button>}
       </div>
       <section className="panel">
         <Table name={t('Partitions')} rows={data?.partitions} keyOf={(row) => `${row.topic}/${row.partition}`} columns={[
@@ -51,7 +51,7 @@ export function Group() {
           ]} />
         </section>
       )}
-      {topics.length > 1 && (
+      {topics.length > 1 && data?.may.includes('DELETE') && (
         <section className="panel"><header><h2>{t('Topics')}</h2></header>
           <Table name={t('Topics')} rows={topics} keyOf={(topic) => topic} columns={[
             { title: t('Topic'), clip: true, show: (topic) => <span translate="no">{topic}</span> },

@@ -3,11 +3,12 @@ import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import { useTranslation } from 'react-i18next'
 import { query, useAsk, type Group, type Health, type History, type List, type LogEvent, type Page, type Topic } from '../api'
+import { useMay, useMe } from '../frame/me'
 import { useRange } from '../frame/view'
 import { bytes, clock, decimal, duration, percent, short, size, span } from '../format'
 import { Chart, Spark } from '../parts/Chart'
 import { Icon } from '../parts/Icon'
-import { Amount, Answered, isWorrying, State, useTrend } from '../parts/said'
+import { Amount, Answered, isWorrying, Locked, State, useTrend } from '../parts/said'
 import { Table } from '../parts/Table'
 import { First } from './First'
 
@@ -134,12 +135,16 @@ function News() {
 
 export function Overview() {
   const topics = useAsk<Page<Topic>>('v1/topics?limit=1&sort=-records')
-  const isNew = topics.data && !topics.data.items.some((topic) => topic.records > 0)
+  const may = useMay()
+  // The first steps are commands without a login.
+  const isNew = !useMe()?.user && topics.data && !topics.data.items.some((topic) => topic.records > 0)
   return (
     <div className="stack">
       <h1 className="unseen">{useTranslation().t('Overview')}</h1>
       <Warnings />
-      {isNew ? <First /> : <><Traffic /><Behind /><div className="halves"><Busiest /><News /></div></>}
+      {isNew ? <First /> : topics.data?.of === 0 && !may('DESCRIBE') ? <section className="panel"><Locked /></section> : (
+        <>{may('DESCRIBE') && <Traffic />}<Behind />{may('ALTER') ? <div className="halves"><Busiest /><News /></div> : <Busiest />}</>
+      )}
     </div>
   )
 }

@@ -3,13 +3,13 @@ import { useQueryClient } from '@tanstack/react-query'
 import { Link, useNavigate, useParams } from '@tanstack/react-router'
 import { useState } from 'react'
 import { useTranslation } from 'react-i18next'
-import { ask, useAsk, type Changed, type Config, type Entry, type List, type Partition, type Topic as Row } from '../api'
+import { ask, useAsk, type Changed, type Config, type Entry, type List, type Partition, type Right, type Topic as Row } from '../api'
 import { useTell } from '../frame/toasts'
 import { useView } from '../frame/view'
 import { ago, bytes, duration, percent, short } from '../format'
 import { Dialog, Field } from '../parts/Dialog'
 import { usePlan } from '../parts/plan'
-import { Amount, Answered, Command, Plan, Refusal } from '../parts/said'
+import { Amount, Answered, Command, Locked, Plan, Refusal } from '../parts/said'
 import { Settings } from '../parts/Settings'
 import { Table } from '../parts/Table'
 import { GroupsTable } from './Groups'
@@ -25,13 +25,15 @@ export function Topic() {
   const [view] = useView()
   const path = `v1/topics/${encodeURIComponent(name)}`
   const topic = useAsk<Row>(path)
-  const configs = useAsk<List<Config>>(`${path}/configs`, 30)
+  const may = (right: Right) => topic.data?.name === name && Boolean(topic.data.may?.includes(right))
+  const configs = useAsk<List<Config>>(may('DESCRIBE_CONFIGS') ? `${path}/configs` : null, 30)
   const [written, write] = useState<Entry | null | undefined>(undefined)
   const [turn, next] = useState(0)
   const [isDeleting, remove] = useState(false)
   const tab = (view.tab ?? 'messages') as keyof typeof tabs
   const retention = Number(configs.data?.items.find((config) => config.name === 'retention.ms')?.value ?? 0)
   const row = topic.data
+  const locked = (right: Right) => row?.name === name && !may(right) && <section className="panel"><Locked needs={`${right} topic`} /></section>
   const facts = row && [
     t('{{count}} partitions', { count: row.partitions }), t('{{count, number}} records', { count: row.records }), bytes(row.size_bytes),
     row.records_in_per_second !== null && `${short(row.records_in_per_second)}/s`,
@@ -42,20 +44,20 @@ export function Topic() {
     <>
       <div className="head" style={{ marginBlockEnd: 4 }}>
         <h1 translate="no">{name}</h1><span className="muted grow">{facts}</span>
-        <button type="button" className="btn danger" onClick={() => remove(true)}>{t('Delete…')}</button>
-        <button type="button" className="btn" onClick={() => write(null)}>{t('Write a record…')}</button>
+        {may('DELETE') && <button type="button" className="btn danger" onClick={() => remove(true)}>{t('Delete…')}</button>}
+        {may('WRITE') && <button type="button" className="btn" onClick={() => write(null)}>{t('Write a record…')}</button>}
       </div>
       <nav className="tabs" aria-label={t('Parts of the topic')}>
         {Object.entries(tabs).map(([key, title]) => (
           <Link key={key} to="/topics/$topic" params={{ topic: name }} search={(key === 'messages' ? {} : { tab: key }) as never} activeOptions={{ exact: true, includeSearch: true }} aria-current={key === tab ? 'page' : undefined}>{t(title)}</Link>
         ))}
       </nav>
-      {row && tab === 'messages' && <Messages key={name} topic={row} turn={turn} onWrite={write} />}
-      {tab === 'partitions' && <Partitions path={path} name={name} />}
+      {row && tab === 'messages' && (locked('READ') || <Messages key={name} topic={row} turn={turn} onWrite={write} />)}
+      {tab === 'partitions' && <Partitions may={may} path={path} name={name} />}
       {tab === 'consumers' && <GroupsTable topic={name} />}
-      {tab === 'configuration' && (
+      {tab === 'configuration' && (locked('DESCRIBE_CONFIGS') ||
         <Settings configs={configs.data?.items} error={configs.error} retry={configs.refetch} change={{
-          path, wrap: (values) => ({ configs: values }),
+          isAllowed: may('ALTER_CONFIGS'), path, wrap: (values) => ({ configs: values }),
           command: (key, value) => (value === null ? `rapidmq topic alter ${quoted(name)} --unset ${key}` : `rapidmq topic alter ${quoted(name)} --set ${quoted(`${key}=${value}`)}`),
         }} />
       )}
@@ -86,7 +88,7 @@ function Delete({ path, name, onClose }: { path: string; name: string; onClose: 
   )
 }
 
-function Partitions({ path, name }: { path: string; name: string }) {
+function Partitions({ may, path, name }: { may: (right: Right) => boolean; path: string; name: string }) {
   const { t } = useTranslation()
   const partitions = useAsk<List<Partition>>(`${path}/partitions`)
   const [action, act] = useState<'add' | 'purge' | null>(null)
@@ -95,8 +97,8 @@ function Partitions({ path, name }: { path: string; name: string }) {
   return (
     <section className="panel">
       <header><h2>{t('{{count}} partitions', { count: rows?.length ?? 0 })}</h2>
-        <button type="button" className="btn" onClick={() => act('add')}>{t('Add partitions…')}</button>
-        <button type="button" className="btn danger" onClick={() => act('purge')}>{t('Remove records…')}</button>
+        {may('ALTER') && <button type="button" className="btn" onClick={() => act('add')}>{t('Add partitions…')}</button>}
+        {may('DELETE') && <button type="button" className="btn danger" onClick={() => act('purge')}>{t('Remove records…')}</button>}
       </header>
       <Answered error={partitions.error} retry={partitions.refetch}>
         <Table name={t('Partitions')} rows={rows} keyOf={(row) => row.partition} columns={[

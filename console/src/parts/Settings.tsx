@@ -24,7 +24,7 @@ const Shown = ({ config, value }: { config: Config; value: string | null }) => (
   <span translate="no">{value === null || value === '' ? <span className="muted">—</span> : value} <span className="muted">{inWords(config.name, value) && `(${inWords(config.name, value)})`}</span></span>
 )
 
-interface Props { configs: Config[] | undefined; error: Failure | null; retry: () => void; change: { path: string; wrap: (values: Record<string, string | null>) => unknown; command: (name: string, value: string | null) => string } }
+interface Props { configs: Config[] | undefined; error: Failure | null; retry: () => void; change: { isAllowed: boolean; path: string; wrap: (values: Record<string, string | null>) => unknown; command: (name: string, value: string | null) => string } }
 
 export function Settings({ configs, error, retry, change }: Props) {
   const { t } = useTranslation()
@@ -46,7 +46,7 @@ export function Settings({ configs, error, retry, change }: Props) {
             { title: t('From'), show: (config) => <span className={config.source === 'default' ? 'muted' : undefined}>{t(config.source)}</span> },
             { title: t('Default'), show: (config) => config.source !== 'default' && <span className="muted"><Shown config={config} value={config.default} /></span> },
             { title: t('Meaning'), className: 'words', show: (config) => <span className="muted" translate="no">{config.about}</span> },
-            { title: t('Change'), show: (config) => (config.changes === 'now' ? <button type="button" className="link" onClick={() => edit(config)} aria-label={t('Change {{name}}', { name: config.name })}>{t('Change…')}</button> : <span className="muted">{t('at start')}</span>) },
+            { title: t('Change'), show: (config) => (config.changes === 'now' ? <button type="button" className="link" disabled={!change.isAllowed} onClick={() => edit(config)} aria-label={t('Change {{name}}', { name: config.name })}>{t('Change…')}</button> : <span className="muted">{t('at start')}</span>) },
           ]} />
         </Answered>
       </section>

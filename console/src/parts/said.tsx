@@ -67,6 +67,21 @@ export function Answered({ error, retry, children }: { error: Failure | null; re
   return error ? <div className="pad"><Refusal problem={error.problem} retry={retry} /></div> : children
 }
 
+/** Stands for something that the user has no right to see. */
+export function Locked({ needs }: { needs?: string }) {
+  const { t } = useTranslation()
+  return (
+    <div className="locked">
+      <Icon of="lock" />
+      <h2>{needs ? t('This needs the right {{right}}.', { right: needs }) : t('Nothing is shared with you yet.')}</h2>
+      <p className="muted">{t('An administrator can give you a role or an ACL entry.')}</p>
+    </div>
+  )
+}
+
+export const Tags = ({ of, after }: { of: string[]; after?: (name: string) => ReactNode }) =>
+  of.length ? <span className="tags" translate="no">{of.map((name) => <span key={name} className="tag">{name}{after?.(name)}</span>)}</span> : <span className="muted">—</span>
+
 export const Unknown = ({ why }: { why: string }) => <span className="muted" title={why}>{useTranslation().t('unknown')}</span>
 
 /** A number, or that it is not known. */
