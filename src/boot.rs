@@ -42,7 +42,7 @@ mod share;
 mod signals;
 
 pub(crate) use self::first_user::{NAME as FIRST_USER, password_file};
-pub(crate) use self::gateway::{HttpConfig, IfTaken};
+pub(crate) use self::gateway::{HttpConfig, IfTaken, lack as http_lack};
 use crate::{logging, secrets};
 pub(crate) use advertise::{Advertised, outer_address};
 use certificates::Files;

@@ -34,6 +34,9 @@ pub trait Catalogue: Send + Sync {
     /// Whether the login of a principal still holds: its user or token was not removed.
     fn knows(&self, principal: &Principal) -> bool;
 
+    /// A number that changes with the password of a user; `None` if there is no such user.
+    fn password_edition(&self, user: &str) -> Option<u64>;
+
     /// Whether a principal has a right.
     fn permits(
         &self,

@@ -8,6 +8,9 @@
 use std::io;
 use std::process::Child;
 
+use crate::Secret;
+use crate::login::CredentialChange;
+
 /// How much an event matters. More severe is less.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
@@ -150,6 +153,16 @@ pub trait Operator: Send + Sync {
     /// # Errors
     /// There is none of that name; the text says where it is looked for.
     fn secret(&self, name: &str) -> Result<String, String>;
+
+    /// Hashes a user's password, or a new random one, for every mechanism. Gives the password too. Takes a while.
+    ///
+    /// # Errors
+    /// The system gives no random bytes.
+    fn credentials(
+        &self,
+        user: &str,
+        password: Option<String>,
+    ) -> io::Result<(Secret, Vec<CredentialChange>)>;
 
     /// Looks at the machine; takes a while.
     fn diagnose(&self) -> Vec<Finding>;

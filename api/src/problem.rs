@@ -177,6 +177,26 @@ problems! {
     DENIED = "RMQ-6003" 403 "the user may not do this",
         "no role and no ACL allows it, or an ACL denies it",
         "ask an administrator; the verb acl why shows the entry that decides";
+    /// The request has no login that holds.
+    LOGIN_NEEDED = "RMQ-6010" 401 "a login is needed",
+        "this broker answers only users that it knows",
+        "send a password (curl -u NAME; rapidmq --as NAME --password-file FILE), a bearer token or a client certificate";
+    /// The credential is wrong.
+    LOGIN_REFUSED = "RMQ-6011" 401 "the login was refused",
+        "the broker does not tell which part is wrong; its audit log does",
+        "check the user name and the password, or get a new token";
+    /// The budget of guesses is spent.
+    TOO_MANY_LOGINS = "RMQ-6012" 429 "too many logins have failed",
+        "the broker slows guessing down, and did not check this attempt",
+        "wait, and stop the clients at this address that use a wrong password";
+    /// A secret would travel in the clear.
+    TLS_NEEDED = "RMQ-6013" 403 "logins from other machines need TLS",
+        "others on the network could read the password or token",
+        "use https:// (the broker needs tls.certificate), or a tunnel: ssh -L 9494:localhost:9494 HOST";
+    /// A user, token or ACL entry does not exist.
+    NO_SUCH_ENTRY = "RMQ-6014" 404 "there is no such user, token or entry",
+        "it was never created, or it was deleted",
+        "GET /v1/users, /v1/roles, /v1/tokens and /v1/acls list what exists";
     /// There are no logins, and so no rights.
     SECURITY_DISABLED = "RMQ-6020" 409 "this broker has no logins",
         "rights apply only where clients log in",

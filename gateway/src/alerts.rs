@@ -29,6 +29,7 @@ pub(crate) use requests::{
     silence, try_rule, try_sink,
 };
 
+use crate::access::Visitor;
 use crate::desk::Desk;
 use crate::either::either;
 use judge::{Alert, Place, judge};
@@ -113,10 +114,12 @@ impl Alerts {
     }
 
     /// How many alerts fire.
-    pub(crate) fn firing(&self) -> usize {
+    pub(crate) fn firing(&self, visitor: &Visitor) -> usize {
         let now = self.now.borrow();
-        now.values()
-            .filter(|alert| alert.fires_since.is_some())
+        now.iter()
+            .filter(|((_, series), alert)| {
+                alert.fires_since.is_some() && visitor.sees_series(series)
+            })
             .count()
     }
 

@@ -12,7 +12,7 @@ use std::task::{Context, Poll};
 use api::Problem;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
-use hyper::header::{ALLOW, CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER};
+use hyper::header::{ALLOW, CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER, SET_COOKIE};
 use hyper::{Response, StatusCode};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::Receiver;
@@ -52,7 +52,7 @@ pub(crate) struct Answer {
     /// Methods of the path, for an answer that says that this one is none.
     allowed: Option<String>,
     /// Instead of what every answer has.
-    headers: Vec<(HeaderName, &'static str)>,
+    headers: Vec<(HeaderName, HeaderValue)>,
 }
 
 impl Answer {
@@ -68,7 +68,15 @@ impl Answer {
     }
 
     pub(crate) fn with_header(mut self, name: HeaderName, value: &'static str) -> Self {
-        self.headers.push((name, value));
+        self.headers.push((name, HeaderValue::from_static(value)));
+        self
+    }
+
+    pub(crate) fn with_cookie(mut self, cookie: String) -> Self {
+        if let Ok(mut value) = HeaderValue::try_from(cookie) {
+            value.set_sensitive(true);
+            self.headers.push((SET_COOKIE, value));
+        }
         self
     }
 
@@ -127,7 +135,7 @@ impl Answer {
         }
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(self.form));
         for (name, value) in self.headers {
-            headers.insert(name, HeaderValue::from_static(value));
+            headers.insert(name, value);
         }
         match self.status {
             503 => drop(headers.insert(RETRY_AFTER, HeaderValue::from_static("1"))),

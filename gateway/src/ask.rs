@@ -12,15 +12,18 @@ use api::problem::{BAD_BODY, NO_ANSWER};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
+use crate::access::Visitor;
+use crate::access::sessions::Scheme;
 use crate::answer::JSON;
 use crate::body::Room;
 use crate::desk::Desk;
-use crate::health;
 use crate::query::Query;
 
 /// A request that may be answered.
 pub(crate) struct Ask {
     pub(crate) desk: Rc<Desk>,
+    pub(crate) visitor: Rc<Visitor>,
+    pub(crate) scheme: Scheme,
     pub(crate) query: Query,
     pub(crate) body: Bytes,
     pub(crate) _room: Option<Room>,
@@ -67,12 +70,5 @@ impl Ask {
     /// A core answered something else than it was asked, which must not happen.
     pub(crate) fn no_answer() -> Problem {
         Problem::new(NO_ANSWER, "a core gave an answer of another kind")
-    }
-
-    pub(crate) fn health_form(&self) -> health::Form {
-        match self.accepts(JSON) {
-            true => health::Form::Json,
-            false => health::Form::Text,
-        }
     }
 }

@@ -25,6 +25,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::task::spawn_local;
 
+use crate::access::Visitor;
 use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::clock;
@@ -341,11 +342,12 @@ pub(crate) async fn tidy(desk: Rc<Desk>) {
 
 /// A process that is killed leaves its topic behind.
 async fn remove_topic(desk: &Rc<Desk>) {
-    if topics::find(desk, TOPIC).is_err() {
+    let broker = Visitor::broker(desk);
+    if topics::find(&broker, TOPIC).is_err() {
         return;
     }
     let path = format!("/v1/topics/{TOPIC}");
-    let removed = routes::ask_inside(desk, (&Method::DELETE, &path), String::new()).await;
+    let removed = routes::ask_inside(&broker, (&Method::DELETE, &path), String::new()).await;
     if let Err(problem) = removed {
         tracing::warn!(
             topic = TOPIC,

@@ -8,12 +8,14 @@
 use std::time::Duration;
 
 use api::Problem;
+use api::access::{Operation, Resource};
 use api::metadata::BrokerEndpoint;
 use api::problem::STARTING;
 use model::meter::table::CoreMeters;
 use model::meter::{Summary, Unit, Value as Cell};
 use serde_json::{Map, Value, json};
 
+use crate::access::Visitor;
 use crate::clock;
 use crate::console;
 use crate::desk::Desk;
@@ -34,15 +36,25 @@ pub(crate) fn serving(desk: &Desk) -> Result<&Serving, Problem> {
 ///
 /// # Errors
 /// The broker does not serve yet.
-pub(crate) fn cluster(desk: &Desk) -> Result<Value, Problem> {
+pub(crate) fn cluster(visitor: &Visitor) -> Result<Value, Problem> {
+    let desk = &visitor.desk;
     let serving = serving(desk)?;
     let catalogue = desk.state.catalogue();
     let brokers = catalogue.as_ref().map(|all| all.brokers());
     let brokers: Vec<Value> = brokers.unwrap_or_default().iter().map(broker).collect();
+    let counts = match visitor.is_judged() {
+        true => {
+            let topics = visitor.topics();
+            let partitions: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
+            Some((topics.len(), partitions as u64))
+        }
+        false => catalogue.map(|all| (all.topic_count(), all.partition_count())),
+    };
+    let sees_configs = visitor.may(Operation::DescribeConfigs, Resource::Cluster);
     Ok(json!({
         "cluster": serving.cluster,
         "name": desk.cluster_name(),
-        "alerts": desk.alerts.firing(),
+        "alerts": desk.alerts.firing(visitor),
         "colour": Some(desk.label.colour.as_str()).filter(|colour| !colour.is_empty()),
         "production": desk.label.is_production,
         "kafka": serving.kafka,
@@ -50,10 +62,10 @@ pub(crate) fn cluster(desk: &Desk) -> Result<Value, Problem> {
         "version": desk.version,
         "console": console::SOURCE.trim(),
         "uptime_seconds": clock::now().duration_since(desk.started).as_secs(),
-        "data_directory": serving.data_dir.display().to_string(),
+        "data_directory": sees_configs.then(|| serving.data_dir.display().to_string()),
         "cores": serving.cores.len(),
-        "topics": catalogue.as_ref().map(|all| all.topic_count()),
-        "partitions": catalogue.as_ref().map(|all| all.partition_count()),
+        "topics": counts.map(|(topics, _)| topics),
+        "partitions": counts.map(|(_, partitions)| partitions),
         "brokers": brokers,
     }))
 }

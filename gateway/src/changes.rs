@@ -7,9 +7,12 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api::Problem;
+use api::access::{Operation, Principal, Proof, Resource};
+use api::audit::AuditResult;
 use api::metadata::ConfigResource;
 use api::problem::{BAD_PARAMETER, NO_SUCH_CHANGE, NO_UNDO};
 use model::limits::http::CHANGES_MAX;
@@ -17,6 +20,7 @@ use model::time::words::date_text;
 use serde_json::{Value, json};
 use tokio::task::AbortHandle;
 
+use crate::access::Visitor;
 use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::clock;
@@ -57,12 +61,20 @@ struct Change {
     number: u64,
     at_ms: i64,
     what: String,
+    by: Arc<Principal>,
     state: State,
     undo: Undo,
     until_ms: i64,
 }
 
 impl Change {
+    /// An access token does not see the changes of its user: it may have fewer rights.
+    fn is_visible(&self, visitor: &Visitor) -> bool {
+        let (by, own) = (&self.by, visitor.principal());
+        (&by.user, &by.token) == (&own.user, &own.token)
+            || visitor.may(Operation::Alter, Resource::Cluster)
+    }
+
     fn json(&self) -> Value {
         let can_undo = self.state != State::Undone
             && !matches!(self.undo, Undo::Never)
@@ -71,6 +83,7 @@ impl Change {
             "id": self.number,
             "time": date_text(self.at_ms),
             "what": self.what,
+            "by": (self.by.proof != Proof::None).then(|| self.by.to_string()),
             "state": match self.state {
                 State::Waiting => "waiting",
                 State::Done => "done",
@@ -90,12 +103,18 @@ pub(crate) struct Changes {
 
 impl Changes {
     /// Notes a change; gives what an answer says of it.
-    pub(crate) fn note(&self, what: String, undo: Undo) -> Value {
-        self.note_until(what, undo, UNDO_TIME)
+    pub(crate) fn note(&self, by: &Visitor, what: String, undo: Undo) -> Value {
+        self.note_until(by, what, undo, UNDO_TIME)
     }
 
     /// As [`Self::note`], with another time for taking it back.
-    pub(crate) fn note_until(&self, what: String, undo: Undo, time: Duration) -> Value {
+    pub(crate) fn note_until(
+        &self,
+        by: &Visitor,
+        what: String,
+        undo: Undo,
+        time: Duration,
+    ) -> Value {
         let number = self.next.get() + 1;
         self.next.set(number);
         tracing::info!(change = number, "{what}, over HTTP");
@@ -104,6 +123,7 @@ impl Changes {
             number,
             at_ms: now,
             what,
+            by: Arc::clone(by.principal()),
             state: match undo {
                 Undo::Wait(_) => State::Waiting,
                 _ => State::Done,
@@ -132,6 +152,11 @@ impl Changes {
         }
     }
 
+    /// What waited will not happen.
+    pub(crate) fn call_off(&self, number: u64) {
+        self.set(number, State::Undone);
+    }
+
     /// The number that the next change will have.
     pub(crate) fn next(&self) -> u64 {
         self.next.get() + 1
@@ -144,9 +169,12 @@ impl Changes {
         waiting.count() < CHANGES_MAX
     }
 
-    fn find(&self, number: u64) -> Result<Change, Problem> {
+    fn find(&self, number: u64, visitor: &Visitor) -> Result<Change, Problem> {
         let all = self.all.borrow();
-        let found = all.iter().find(|one| one.number == number).cloned();
+        let found = all
+            .iter()
+            .find(|one| one.number == number && one.is_visible(visitor))
+            .cloned();
         found.ok_or_else(|| Problem::new(NO_SUCH_CHANGE, format!("there is no change {number}")))
     }
 
@@ -161,7 +189,12 @@ impl Changes {
 /// `GET /v1/changes`, the newest first.
 pub(crate) fn list(ask: &Ask) -> Answer {
     let all = ask.desk.changes.all.borrow();
-    let items: Vec<Value> = all.iter().rev().map(Change::json).collect();
+    let items: Vec<Value> = all
+        .iter()
+        .rev()
+        .filter(|change| change.is_visible(&ask.visitor))
+        .map(Change::json)
+        .collect();
     Answer::json(&json!({ "total": items.len(), "items": items }))
 }
 
@@ -175,7 +208,7 @@ pub(crate) async fn undo(ask: Ask) -> Result<Answer, Problem> {
         Problem::new(BAD_PARAMETER, detail)
     })?;
     let changes = &ask.desk.changes;
-    let change = changes.find(number)?;
+    let change = changes.find(number, &ask.visitor)?;
     let refuse = |why: &str| Problem::new(NO_UNDO, format!("change {number} {why}"));
     if change.state == State::Undone {
         return Err(refuse("was taken back already"));
@@ -188,10 +221,10 @@ pub(crate) async fn undo(ask: Ask) -> Result<Answer, Problem> {
     let undone = match change.undo {
         Undo::Never => Err(refuse("has no way back")),
         Undo::Offsets { group, before } => {
-            moving::restore(&*ask.desk.cores()?, &group, before).await
+            moving::restore(&*ask.visitor.cores()?, &group, before).await
         }
         Undo::Configs { resource, before } => {
-            configs::set(&*ask.desk.cores()?, (&resource, &before, false)).await
+            configs::set(&*ask.visitor.cores()?, (&resource, &before, false)).await
         }
         Undo::Wait(waiting) => {
             waiting.abort();
@@ -202,8 +235,13 @@ pub(crate) async fn undo(ask: Ask) -> Result<Answer, Problem> {
         changes.set(number, change.state);
         return Err(problem);
     }
+    ask.visitor.note(
+        "UNDO",
+        AuditResult::Allowed,
+        format!("change:{}", change.what),
+    );
     tracing::info!(change = number, "taken back over HTTP: {}", change.what);
     changes
-        .find(number)
+        .find(number, &ask.visitor)
         .map(|change| Answer::json(&change.json()))
 }

@@ -160,7 +160,7 @@ pub(crate) async fn list(ask: Ask) -> Result<Answer, Problem> {
 /// The broker does not answer.
 pub(crate) async fn shown(ask: &Ask) -> Result<Value, Problem> {
     let broker = ask.desk.state.serving().map(|serving| serving.broker);
-    let cores = ask.desk.cores()?;
+    let cores = ask.visitor.cores()?;
     let entries = entries(&cores, ConfigResource::Broker(broker)).await?;
     let changeable = entries.iter().filter(|entry| !entry.is_read_only);
     let fixed = ask.desk.operator.settings();
@@ -195,7 +195,7 @@ pub(crate) async fn alter(ask: Ask) -> Result<Answer, Problem> {
         return Err(Problem::new(INVALID_CONFIG, detail));
     }
     let is_dry_run = is_dry_run(&ask.query)?;
-    let cores = ask.desk.cores()?;
+    let cores = ask.visitor.cores()?;
     let resource = ConfigResource::Broker(None);
     let (steps, before) = prepare(&cores, &resource, &wanted).await?;
     if is_dry_run || steps.is_empty() {
@@ -207,6 +207,6 @@ pub(crate) async fn alter(ask: Ask) -> Result<Answer, Problem> {
     let change = ask
         .desk
         .changes
-        .note(what, Undo::Configs { resource, before });
+        .note(&ask.visitor, what, Undo::Configs { resource, before });
     Ok(Answer::json(&json!({ "plan": steps, "change": change })))
 }

@@ -13,10 +13,11 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use model::limits::http::{HEAD_BYTES_MAX, HEAD_TIME_MAX, STOP_TIME_MAX};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::desk::Desk;
+use crate::access::Peer;
 use crate::either::{Either, either};
 use crate::grpc;
 use crate::opening::{self, Opening};
@@ -27,32 +28,39 @@ use crate::state::Phase;
 /// Bytes that are read of a head before the connection is given up. Up to this a client is told what is wrong.
 const BUFFER_BYTES: usize = 4 * HEAD_BYTES_MAX;
 
+/// The bytes of a connection, with or without TLS.
+pub(crate) trait Wire: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Wire for T {}
+
+/// A connection whose protocol is known.
+enum Opened {
+    Http(Box<dyn Wire>),
+    Grpc(Box<dyn Wire>),
+}
+
 /// Answers a client until it goes, is too slow, or the broker stops.
-pub(crate) async fn converse(stream: TcpStream, desk: &Rc<Desk>, begun: &Begun) {
-    let mut phases = desk.state.phases();
+pub(crate) async fn converse(stream: TcpStream, peer: &Rc<Peer>, begun: &Begun) {
+    let mut phases = peer.desk.state.phases();
     let is_from_before = *phases.borrow() != Phase::Stopping;
-    let first = timeout(HEAD_TIME_MAX, opening::read(&stream));
     let stopping = async {
         match is_from_before {
             true => drop(phases.wait_for(|phase| *phase == Phase::Stopping).await),
             false => std::future::pending().await,
         }
     };
-    match either(first, stopping).await {
-        Either::First(Ok(Ok(Opening::Http))) => {}
-        Either::First(Ok(Ok(Opening::Http2))) => {
+    let stream = match either(open(stream, peer), stopping).await {
+        Either::First(Some(Opened::Http(stream))) => stream,
+        Either::First(Some(Opened::Grpc(stream))) => {
             let stopped = async { drop(phases.wait_for(|phase| *phase == Phase::Stopping).await) };
-            either(grpc::converse(stream, desk), stopped).await;
+            either(Box::pin(grpc::converse(stream, peer)), stopped).await;
             return;
         }
-        Either::First(Ok(Ok(Opening::Other(protocol)))) => {
-            return opening::refuse(stream, protocol, desk).await;
-        }
-        Either::First(_) | Either::Second(()) => return,
-    }
+        Either::First(None) | Either::Second(()) => return,
+    };
     let _counted = is_from_before.then(|| Counted::new(begun));
     let service =
-        service_fn(|request| async { Ok::<_, Infallible>(routes::answer(desk, request).await) });
+        service_fn(|request| async { Ok::<_, Infallible>(routes::answer(peer, request).await) });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIME_MAX)
@@ -65,13 +73,48 @@ pub(crate) async fn converse(stream: TcpStream, desk: &Rc<Desk>, begun: &Begun) 
         // Its errors are the client's.
         return drop(connection.await);
     }
-    let stopping = phases.wait_for(|phase| *phase == Phase::Stopping);
-    if let Either::Second(_) = either(connection.as_mut(), stopping).await {
-        connection.as_mut().graceful_shutdown();
-        if timeout(STOP_TIME_MAX, connection).await.is_err() {
-            tracing::info!("an HTTP request that had begun is broken off by the stop");
-        }
+    let mut stopping =
+        pin!(async { drop(phases.wait_for(|phase| *phase == Phase::Stopping).await) });
+    let Either::Second(end) = either(
+        connection.as_mut(),
+        either(stopping.as_mut(), peer.overdue()),
+    )
+    .await
+    else {
+        return;
+    };
+    connection.as_mut().graceful_shutdown();
+    if end == Either::Second(())
+        && let Either::First(_) = either(connection.as_mut(), stopping).await
+    {
+        return;
     }
+    if timeout(STOP_TIME_MAX, connection).await.is_err() {
+        tracing::info!("an HTTP request that had begun is broken off by the stop");
+    }
+}
+
+async fn open(stream: TcpStream, peer: &Peer) -> Option<Opened> {
+    let first = timeout(HEAD_TIME_MAX, opening::read(&stream)).await;
+    let first = first.ok()?.ok()?;
+    // TLS and HTTP/2 send small messages of their own, whose acknowledgement must not hold up what follows.
+    stream.set_nodelay(first != Opening::Http).ok();
+    let protocol = match (first, &peer.desk.access.tls) {
+        (Opening::Http, _) => return Some(Opened::Http(Box::new(stream))),
+        (Opening::Http2, _) => return Some(Opened::Grpc(Box::new(stream))),
+        (Opening::Tls, Some(tls)) => {
+            let stream = Box::new(Box::pin(peer.encrypt(stream, tls)).await?);
+            // HTTP/1.1 is preferred, so only gRPC clients, which offer nothing else, get HTTP/2.
+            return Some(match stream.get_ref().1.alpn_protocol() {
+                Some(b"h2") => Opened::Grpc(stream),
+                _ => Opened::Http(stream),
+            });
+        }
+        (Opening::Tls, None) => "TLS",
+        (Opening::Other(protocol), _) => protocol,
+    };
+    opening::refuse(stream, protocol, &peer.desk).await;
+    None
 }
 
 /// Counts as begun while it lives.

@@ -10,9 +10,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
-use api::access::{Principal, Proof};
+use api::access::Principal;
 use api::problem::{BUSY, NO_ANSWER};
 use api::{Caller, Command, Origin, PartitionCommand, Problem, Reply, Route, Submit, Ticket};
 use model::ids::ShardId;
@@ -41,8 +42,14 @@ impl std::fmt::Debug for Guest {
     }
 }
 
-/// The data cores.
+/// The data cores, asked under one principal.
 pub(crate) struct Cores {
+    link: Rc<Link>,
+    principal: Arc<Principal>,
+}
+
+/// The rings that all principals share.
+struct Link {
     submit: RefCell<Box<dyn Submit>>,
     waiting: RefCell<BTreeMap<u64, oneshot::Sender<Reply>>>,
     next: Cell<u64>,
@@ -56,23 +63,119 @@ impl Cores {
     ///
     /// # Errors
     /// The descriptor cannot be waited for.
-    pub(crate) fn open(guest: Guest) -> io::Result<Rc<Self>> {
+    pub(crate) fn open(guest: Guest, principal: Principal) -> io::Result<Rc<Self>> {
         #[expect(
             deprecated,
             reason = "it is unsound for what gives another descriptor later, which an `OwnedFd` cannot"
         )]
         let event = AsyncFd::with_interest(guest.event, Interest::READABLE)?;
-        let cores = Rc::new(Self {
+        let link = Rc::new(Link {
             shards: guest.submit.shards().max(1),
             submit: RefCell::new(guest.submit),
             waiting: RefCell::default(),
             next: Cell::new(0),
             parked: Cell::new(0),
         });
-        spawn_local(Rc::clone(&cores).listen(event));
-        Ok(cores)
+        spawn_local(Rc::clone(&link).listen(event));
+        let principal = Arc::new(principal);
+        Ok(Rc::new(Self { link, principal }))
     }
 
+    /// The same cores, asked under another principal.
+    pub(crate) fn acting_as(&self, principal: Arc<Principal>) -> Rc<Self> {
+        let link = Rc::clone(&self.link);
+        Rc::new(Self { link, principal })
+    }
+
+    /// How many there are.
+    pub(crate) fn shards(&self) -> u16 {
+        self.link.shards
+    }
+
+    /// The instant so far ahead by the cores' clock.
+    pub(crate) fn after(&self, wait: Duration) -> Instant {
+        self.link.submit.borrow().now().after(wait)
+    }
+
+    /// Asks and waits for the answer.
+    ///
+    /// # Errors
+    /// The cores have enough to do, or did not answer in time.
+    pub(crate) async fn ask(&self, command: impl Into<Command>) -> Result<Reply, Problem> {
+        self.ask_for(command, ANSWER_TIME_MAX).await
+    }
+
+    /// As [`Self::ask`] with another limit of time.
+    ///
+    /// # Errors
+    /// See there.
+    pub(crate) async fn ask_for(
+        &self,
+        command: impl Into<Command>,
+        patience: Duration,
+    ) -> Result<Reply, Problem> {
+        let command = command.into();
+        let number = self.link.next.replace(self.link.next.get() + 1);
+        // A caller of its own: what waits at a partition is bounded for each.
+        let caller = Caller::guest(self.home(&command, number), number);
+        let call_back = call_back(&command, Ticket(number));
+        // Half of what a core may owe is for whoever wants an answer now.
+        if call_back.is_some()
+            && self.link.parked.get() >= usize::from(self.link.shards) * UNANSWERED_MAX / 2
+        {
+            return Err(Problem::new(BUSY, "too many readers wait for records"));
+        }
+        if !self.try_submit(caller, number, command) {
+            return Err(Problem::new(BUSY, "the cores take no more questions now"));
+        }
+        let (asker, answer) = oneshot::channel();
+        self.link.waiting.borrow_mut().insert(number, asker);
+        self.link
+            .parked
+            .set(self.link.parked.get() + usize::from(call_back.is_some()));
+        let _asked = Asked {
+            cores: self,
+            caller,
+            number,
+            call_back,
+        };
+        match timeout(patience, answer).await {
+            Ok(Ok(reply)) => Ok(reply),
+            Ok(Err(_)) | Err(_) => {
+                let detail = format!("core {} said nothing for {patience:?}", caller.shard);
+                Err(Problem::new(NO_ANSWER, detail))
+            }
+        }
+    }
+
+    fn try_submit(&self, caller: Caller, number: u64, command: Command) -> bool {
+        let origin = Origin {
+            caller,
+            ticket: Ticket(number),
+        };
+        let mut submit = self.link.submit.borrow_mut();
+        submit
+            .submit(origin, Arc::clone(&self.principal), command)
+            .is_ok()
+    }
+
+    /// Any core passes on what another one has; they take turns.
+    fn home(&self, command: &Command, number: u64) -> ShardId {
+        match command.route() {
+            Route::Shard(shard) => shard,
+            Route::Here
+            | Route::Key(_)
+            | Route::Partition(..)
+            | Route::Group(_)
+            | Route::Transaction(_) => {
+                let turn = number % u64::from(self.link.shards);
+                ShardId::new(u16::try_from(turn).unwrap_or(0))
+            }
+        }
+    }
+}
+
+impl Link {
     async fn listen(self: Rc<Self>, event: AsyncFd<OwnedFd>) {
         loop {
             self.deliver();
@@ -96,92 +199,6 @@ impl Cores {
             }
         }
     }
-
-    /// How many there are.
-    pub(crate) const fn shards(&self) -> u16 {
-        self.shards
-    }
-
-    /// The instant so far ahead by the cores' clock.
-    pub(crate) fn after(&self, wait: Duration) -> Instant {
-        self.submit.borrow().now().after(wait)
-    }
-
-    /// Asks and waits for the answer.
-    ///
-    /// # Errors
-    /// The cores have enough to do, or did not answer in time.
-    pub(crate) async fn ask(&self, command: impl Into<Command>) -> Result<Reply, Problem> {
-        self.ask_for(command, ANSWER_TIME_MAX).await
-    }
-
-    /// As [`Self::ask`] with another limit of time.
-    ///
-    /// # Errors
-    /// See there.
-    pub(crate) async fn ask_for(
-        &self,
-        command: impl Into<Command>,
-        patience: Duration,
-    ) -> Result<Reply, Problem> {
-        let command = command.into();
-        let number = self.next.replace(self.next.get() + 1);
-        // A caller of its own: what waits at a partition is bounded for each.
-        let caller = Caller::guest(self.home(&command, number), number);
-        let call_back = call_back(&command, Ticket(number));
-        // Half of what a core may owe is for whoever wants an answer now.
-        if call_back.is_some() && self.parked.get() >= usize::from(self.shards) * UNANSWERED_MAX / 2
-        {
-            return Err(Problem::new(BUSY, "too many readers wait for records"));
-        }
-        let taken = self.submit.borrow_mut().submit(
-            Origin {
-                caller,
-                ticket: Ticket(number),
-            },
-            itself(),
-            command,
-        );
-        if taken.is_err() {
-            return Err(Problem::new(BUSY, "the cores take no more questions now"));
-        }
-        let (asker, answer) = oneshot::channel();
-        self.waiting.borrow_mut().insert(number, asker);
-        self.parked
-            .set(self.parked.get() + usize::from(call_back.is_some()));
-        let _asked = Asked {
-            cores: self,
-            caller,
-            number,
-            call_back,
-        };
-        match timeout(patience, answer).await {
-            Ok(Ok(reply)) => Ok(reply),
-            Ok(Err(_)) | Err(_) => {
-                let detail = format!("core {} said nothing for {patience:?}", caller.shard);
-                Err(Problem::new(NO_ANSWER, detail))
-            }
-        }
-    }
-
-    /// Any core passes on what another one has; they take turns.
-    fn home(&self, command: &Command, number: u64) -> ShardId {
-        match command.route() {
-            Route::Shard(shard) => shard,
-            Route::Here
-            | Route::Key(_)
-            | Route::Partition(..)
-            | Route::Group(_)
-            | Route::Transaction(_) => {
-                let turn = number % u64::from(self.shards);
-                ShardId::new(u16::try_from(turn).unwrap_or(0))
-            }
-        }
-    }
-}
-
-fn itself() -> std::sync::Arc<Principal> {
-    Principal::new("http", [127, 0, 0, 1].into(), Proof::Broker).into()
 }
 
 /// What ends a fetch that waits.
@@ -209,25 +226,14 @@ struct Asked<'a> {
 impl Drop for Asked<'_> {
     fn drop(&mut self) {
         if self.call_back.is_some() {
-            self.cores.parked.set(self.cores.parked.get() - 1);
+            self.cores.link.parked.set(self.cores.link.parked.get() - 1);
         }
-        let is_open = self.cores.waiting.borrow_mut().remove(&self.number);
+        let is_open = self.cores.link.waiting.borrow_mut().remove(&self.number);
         if is_open.is_some()
             && let Some(command) = self.call_back.take()
         {
             // If there is no room the fetch ends by its own deadline.
-            let ticket = Ticket(self.number);
-            let mut submit = self.cores.submit.borrow_mut();
-            submit
-                .submit(
-                    Origin {
-                        caller: self.caller,
-                        ticket,
-                    },
-                    itself(),
-                    command,
-                )
-                .ok();
+            self.cores.try_submit(self.caller, self.number, command);
         }
     }
 }

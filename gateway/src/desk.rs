@@ -6,20 +6,23 @@
 //! Source: gateway.md section 1.
 
 use std::cell::{Cell, OnceCell, RefCell};
+use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
 
-use api::metadata::TopicView;
+use api::access::{Principal, Proof};
+use api::metadata::{TopicKey, TopicView};
 use api::problem::{BUSY, STARTING};
 use api::{Operator, Problem};
 use model::limits::http::{
-    CONNECTIONS_MAX, GRPC_WRITES_MAX, READERS_MAX, SEARCHES_MAX, SOCKETS_MAX,
+    BODIES_BYTES_MAX, CONNECTIONS_MAX, GRPC_WRITES_MAX, READERS_MAX, SEARCHES_MAX, SOCKETS_MAX,
 };
 use model::meter::table::{CoreMeters, ProcessMeters};
 use tokio::sync::Semaphore;
 
+use crate::access::Access;
 use crate::alerts::Alerts;
 use crate::benchmarks::Benchmarks;
 use crate::changes::Changes;
@@ -43,6 +46,7 @@ const WATCHED_TIME: Duration = Duration::from_secs(60);
 
 pub(crate) struct Desk {
     pub(crate) state: Arc<State>,
+    pub(crate) access: Access,
     pub(crate) hosts: Vec<String>,
     pub(crate) limits: Limits,
     pub(crate) version: &'static str,
@@ -73,7 +77,9 @@ pub(crate) struct Desk {
     /// Places of those who have a socket.
     pub(crate) sockets: Semaphore,
     /// Turns of those who write over gRPC.
-    pub(crate) grpc_writes: Arc<Semaphore>,
+    pub(crate) grpc_writes: Semaphore,
+    /// Bytes for the messages of other gRPC calls.
+    pub(crate) grpc_bytes: Arc<Semaphore>,
     /// Turns of those who search.
     pub(crate) searches: Semaphore,
     /// Collector of traces.
@@ -94,6 +100,7 @@ impl Desk {
         process::note_start(&process);
         Self {
             state,
+            access: Access::new(&config),
             hosts: config.hosts,
             limits: config.limits,
             version: config.version,
@@ -115,7 +122,8 @@ impl Desk {
             started_ms: clock::wall_ms(),
             watched: Cell::new(None),
             sockets: Semaphore::new(SOCKETS_MAX),
-            grpc_writes: Arc::new(Semaphore::new(GRPC_WRITES_MAX)),
+            grpc_writes: Semaphore::new(GRPC_WRITES_MAX),
+            grpc_bytes: Arc::new(Semaphore::new(BODIES_BYTES_MAX)),
             searches: Semaphore::new(SEARCHES_MAX),
             traces_to: config.traces_to,
             search_rate: config.search_rate,
@@ -128,17 +136,32 @@ impl Desk {
         }
     }
 
-    /// The way to the data cores.
+    /// The principal of the gateway's own work.
+    pub(crate) fn own_principal(&self) -> Principal {
+        let broker = self
+            .state
+            .serving()
+            .map_or(0, |serving| serving.broker.get());
+        Principal::new(
+            &broker.to_string(),
+            Ipv4Addr::LOCALHOST.into(),
+            Proof::Broker,
+        )
+    }
+
+    /// The data cores, asked with every right. A request uses `Visitor::cores` instead.
     ///
     /// # Errors
     /// There is none: the broker does not serve yet.
-    pub(crate) fn cores(&self) -> Result<Rc<Cores>, Problem> {
+    pub(crate) fn cores_as_broker(&self) -> Result<Rc<Cores>, Problem> {
         if let Some(cores) = self.cores.get() {
             return Ok(Rc::clone(cores));
         }
         let starting = || Problem::new(STARTING, "the cores do not serve yet");
+        self.state.serving().ok_or_else(starting)?;
         let guest = self.state.take_guest().ok_or_else(starting)?;
-        let opened = Cores::open(guest).map_err(|error| Problem::new(BUSY, error.to_string()))?;
+        let opened = Cores::open(guest, self.own_principal())
+            .map_err(|error| Problem::new(BUSY, error.to_string()))?;
         Ok(Rc::clone(self.cores.get_or_init(|| opened)))
     }
 
@@ -151,21 +174,12 @@ impl Desk {
         self.survey().await
     }
 
-    /// The same as it is now, for whoever changes something by it.
-    ///
-    /// # Errors
-    /// The cores do not answer.
-    pub(crate) async fn tables_now(&self) -> Result<Rc<Tables>, Problem> {
-        self.forget_tables();
-        self.tables().await
-    }
-
     /// The same for the thread itself: nobody looks.
     ///
     /// # Errors
     /// The cores do not answer.
     pub(crate) async fn survey(&self) -> Result<Rc<Tables>, Problem> {
-        self.tables.fresh(&self.cores()?).await
+        self.tables.fresh(&self.cores_as_broker()?).await
     }
 
     /// What people call the cluster.
@@ -200,7 +214,14 @@ impl Desk {
         self.tables.forget();
     }
 
-    /// Every topic, in the order of their names.
+    /// The topic of that name, regardless of rights.
+    pub(crate) fn topic(&self, name: &str) -> Option<TopicView> {
+        self.state
+            .catalogue()?
+            .topic(&TopicKey::Name(name.to_owned()))
+    }
+
+    /// Every topic, regardless of rights, in the order of their names.
     pub(crate) fn topics(&self) -> Vec<TopicView> {
         let catalogue = self.state.catalogue();
         catalogue.map_or_else(Vec::new, |all| all.topics_after("", usize::MAX))

@@ -67,13 +67,13 @@ pub(crate) async fn bundle(ask: Ask) -> Result<Answer, Problem> {
         events.keep(desk.operator.take_events());
         events.list(&Query::default(), clock::wall_ms())?
     };
-    let topics = desk.topics();
+    let topics = ask.visitor.topics();
     let topics: Vec<Value> = topics
         .iter()
         .map(|topic| json!({ "name": topic.name, "partitions": topic.partitions.len() }))
         .collect();
     let files = [
-        ("cluster.json", broker::cluster(desk)?.to_string()),
+        ("cluster.json", broker::cluster(&ask.visitor)?.to_string()),
         ("cores.json", broker::cores(desk)?.to_string()),
         (
             "configuration.json",
@@ -81,7 +81,7 @@ pub(crate) async fn bundle(ask: Ask) -> Result<Answer, Problem> {
         ),
         ("doctor.json", json!(findings).to_string()),
         ("ready.json", health::as_json(&checks).to_string()),
-        ("alerts.json", alerts::shown(desk).to_string()),
+        ("alerts.json", alerts::shown(&ask.visitor).to_string()),
         ("topics.json", json!(topics).to_string()),
         ("log.json", events.to_string()),
         ("metrics.txt", metrics),

@@ -7,11 +7,13 @@
 
 use std::str::from_utf8;
 
+use crate::access::credential;
+use crate::grpc::metered::Lengths;
 use crate::query::{Query, decode_path, encode};
 use crate::{places, records, socket};
 
 /// Reads the first line as the parameters of an address, the second as a filter, the third as a cursor, the rest as a
-/// message of a socket, and as a record.
+/// message of a socket, as a record, and as the headers with credentials.
 ///
 /// # Panics
 /// If a promise is broken.
@@ -31,4 +33,15 @@ pub fn read(data: &[u8]) {
     assert_eq!(again.as_deref(), Some(query), "an address keeps a name");
     records::check(filter, cursor, body);
     socket::check(body);
+    let mut lengths = Lengths::default();
+    let in_pieces = body.chunks(3).fold(0, |_, piece| lengths.read(piece));
+    assert_eq!(
+        in_pieces,
+        Lengths::default().read(body),
+        "gRPC messages are found however a body is cut"
+    );
+    drop(credential::parse(body));
+    drop(credential::parse(&[b"Basic ", body].concat()));
+    let cookie = credential::cookie(body, cursor).unwrap_or_default();
+    assert!(!cookie.contains(&b';'), "a cookie ends before the next");
 }

@@ -11,6 +11,7 @@ pub(crate) mod moving;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use api::access::Resource;
 use api::group::GroupView;
 use api::metadata::TopicView;
 use api::problem::{UNKNOWN_GROUP, UNKNOWN_TOPIC};
@@ -28,7 +29,7 @@ use crate::desk::Desk;
 use crate::history::real;
 use crate::list::{Column, List};
 use crate::tables::{Group, Tables};
-use crate::topics::{self, is_dry_run, plan};
+use crate::topics::{is_dry_run, plan};
 use lag::{Behind, Pace, Place, Trend};
 use moving::Committed;
 
@@ -77,7 +78,7 @@ impl<'a> Names<'a> {
 
     fn find(&mut self, name: &str) -> Option<&TopicView> {
         if !self.known.contains_key(name) {
-            let found = topics::find(self.desk, name).ok();
+            let found = self.desk.topic(name);
             self.known.insert(name.to_owned(), found);
         }
         self.known.get(name)?.as_ref()
@@ -155,6 +156,8 @@ impl Lag {
         let seconds = since
             .map(seconds_since)
             .or((self.records == 0).then_some(0.0));
+        // The pace was measured over all topics of the group.
+        let pace = pace.filter(|_| !group.is_filtered);
         let trend = Trend::of(self.records, pace, group.members).filter(|_| is_known);
         let (eta, growth) = match trend {
             Some(Trend::CatchingUp(seconds)) => (Some(seconds), None),
@@ -234,7 +237,7 @@ pub(crate) async fn behind(desk: &Desk, tables: &Tables, count: usize) -> Vec<(S
 /// # Errors
 /// A parameter is wrong, or a coordinator still reads its log.
 pub(crate) async fn list(ask: Ask) -> Result<Answer, Problem> {
-    let tables = ask.desk.tables().await?;
+    let tables = ask.visitor.tables().await?;
     let topic = ask.query.get("topic");
     let mut names = Names::new(&ask.desk);
     let groups = tables.groups()?.iter();
@@ -290,9 +293,9 @@ async fn view(group: &str, cores: &Cores) -> Result<GroupView, Problem> {
 /// # Errors
 /// There is none, or its coordinator still reads its log.
 pub(crate) async fn describe(ask: Ask) -> Result<Answer, Problem> {
-    let tables = ask.desk.tables().await?;
+    let tables = ask.visitor.tables().await?;
     let group = known(&tables, ask.name(0))?;
-    let view = view(ask.name(0), &*ask.desk.cores()?).await?;
+    let view = view(ask.name(0), &*ask.visitor.cores()?).await?;
     let members = view.members.iter().map(|member| {
         json!({
             "member": member.member,
@@ -327,6 +330,7 @@ pub(crate) async fn describe(ask: Ask) -> Result<Answer, Problem> {
         })
     });
     let partitions: Vec<Value> = partitions.collect();
+    let may = ask.visitor.allowed(Resource::Group(ask.name(0)));
     let mut shown = lag.json(group, ask.desk.trail.pace(ask.name(0)), &behind);
     shown.extend([
         ("name".to_owned(), json!(view.group)),
@@ -335,12 +339,13 @@ pub(crate) async fn describe(ask: Ask) -> Result<Answer, Problem> {
         ("protocol".to_owned(), json!(view.protocol)),
         ("members".to_owned(), json!(members)),
         ("partitions".to_owned(), json!(partitions)),
+        ("may".to_owned(), json!(may)),
     ]);
     Ok(Answer::json(&Value::Object(shown)))
 }
 
 fn known<'t>(tables: &'t Tables, name: &str) -> Result<&'t Group, Problem> {
-    let group = tables.groups()?.get(name);
+    let group = tables.groups()?.get(name).map(AsRef::as_ref);
     group.ok_or_else(|| Problem::new(UNKNOWN_GROUP, format!("there is no group `{name}`")))
 }
 
@@ -350,7 +355,7 @@ fn known<'t>(tables: &'t Tables, name: &str) -> Result<&'t Group, Problem> {
 /// The coordinator refuses it.
 pub(crate) async fn delete(ask: Ask) -> Result<Answer, Problem> {
     let group = ask.name(0).to_owned();
-    let tables = ask.desk.tables_now().await?;
+    let tables = ask.visitor.tables_now().await?;
     if is_dry_run(&ask.query)? {
         let commits = &known(&tables, &group)?.commits;
         let step = json!({
@@ -364,13 +369,15 @@ pub(crate) async fn delete(ask: Ask) -> Result<Answer, Problem> {
     let command = GroupCommand::Delete {
         group: group.clone(),
     };
-    match ask.desk.cores()?.ask(command).await? {
+    match ask.visitor.cores()?.ask(command).await? {
         Reply::Group(GroupReply::Deleted(result)) => {
             result?;
             let commits = tables.groups().ok().and_then(|all| all.get(&group));
             let before = commits.map_or_else(Vec::new, |known| committed(&known.commits, None));
             let what = format!("deleted group {group}");
-            ask.desk.changes.note(what, Undo::Offsets { group, before });
+            ask.desk
+                .changes
+                .note(&ask.visitor, what, Undo::Offsets { group, before });
             Ok(Answer::empty())
         }
         _ => Err(Ask::no_answer()),
@@ -395,7 +402,7 @@ fn committed(commits: &[(String, PartitionId, i64)], topic: Option<&str>) -> Vec
 /// It reads the topic now, or never did.
 pub(crate) async fn forget_topic(ask: Ask) -> Result<Answer, Problem> {
     let (group, topic) = (ask.name(0).to_owned(), ask.name(1).to_owned());
-    let tables = ask.desk.tables_now().await?;
+    let tables = ask.visitor.tables_now().await?;
     let before = committed(&known(&tables, &group)?.commits, Some(&topic));
     if before.is_empty() {
         let detail = format!("group `{group}` has no place in `{topic}`");
@@ -410,8 +417,11 @@ pub(crate) async fn forget_topic(ask: Ask) -> Result<Answer, Problem> {
     if is_dry_run(&ask.query)? {
         return Ok(plan(&[step]));
     }
-    moving::forget(&group, &*ask.desk.cores()?, &before).await?;
+    moving::forget(&group, &*ask.visitor.cores()?, &before).await?;
     let what = format!("group {group} forgot topic {topic}");
-    let change = ask.desk.changes.note(what, Undo::Offsets { group, before });
+    let change = ask
+        .desk
+        .changes
+        .note(&ask.visitor, what, Undo::Offsets { group, before });
     Ok(Answer::json(&json!({ "plan": [step], "change": change })))
 }

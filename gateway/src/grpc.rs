@@ -6,6 +6,7 @@
 //! Source: gateway.md section 5; grpc/grpc doc/PROTOCOL-HTTP2.md.
 
 mod messages;
+pub(crate) mod metered;
 #[expect(
     clippy::all,
     clippy::allow_attributes,
@@ -19,7 +20,7 @@ mod messages;
 #[path = "grpc/generated/rapidmq.v1.rs"]
 mod proto;
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,21 +34,25 @@ use hyper::server::conn::http2;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use model::limits::http::{GRPC_BYTES_MAX, GRPC_STREAMS_MAX};
-use tokio::net::TcpStream;
+use model::limits::http::{
+    ANSWER_TIME_MAX, BODY_TIME_MAX, GRPC_BYTES_MAX, GRPC_CALL_WINDOW_BYTES, GRPC_STRANGER_PLACES,
+    GRPC_STREAMS_MAX, GRPC_WINDOW_BYTES,
+};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::access::{Peer, Visitor};
 use crate::answer::problem_json;
-use crate::desk::Desk;
+use crate::connection::Wire;
 use crate::either::{Either, either};
 use crate::routes;
 use crate::socket::Talk;
+use metered::Metered;
 use proto::records_server::{Records, RecordsServer};
 use proto::{
     FetchRequest, FetchResponse, ProduceRequest, ProduceResponse, StreamRequest, StreamResponse,
@@ -58,6 +63,9 @@ const DESCRIPTOR: &[u8] = include_bytes!("grpc/generated/descriptor.bin");
 
 /// How often it is looked whether a client is still there that only listens.
 const LEFT_PAUSE: Duration = Duration::from_millis(200);
+
+/// Bytes of a health check, which needs no login and names one service.
+const HEALTH_BYTES_MAX: usize = 1_024;
 
 /// What a call wants of the thread.
 enum Call {
@@ -70,12 +78,17 @@ enum Call {
     Talk {
         questions: mpsc::Receiver<String>,
         answers: mpsc::Sender<Bytes>,
+        /// Ends the call with an error.
+        end: mpsc::Sender<Status>,
     },
 }
 
-/// The way from tonic's futures to the thread.
+/// The way from tonic's futures to the thread. A request gets one with its login, and acts under that login.
 #[derive(Clone)]
 struct Door(mpsc::Sender<Call>);
+
+/// The service `rapidmq.v1.Records`.
+struct RecordsService;
 
 #[derive(Clone, Copy)]
 struct OnThisThread;
@@ -87,15 +100,15 @@ impl<F: Future + 'static> Executor<F> for OnThisThread {
 }
 
 /// Answers a client that speaks HTTP/2.
-pub(crate) async fn converse(stream: TcpStream, desk: &Rc<Desk>) {
-    let (door, calls) = mpsc::channel(16);
-    let listening = spawn_local(listen(Rc::clone(desk), calls));
-    let records = RecordsServer::new(Door(door))
+pub(crate) async fn converse(stream: Box<dyn Wire>, peer: &Rc<Peer>) {
+    peer.take_places(GRPC_STRANGER_PLACES - 1);
+    let records = RecordsServer::new(RecordsService)
         .max_decoding_message_size(GRPC_BYTES_MAX)
         .max_encoding_message_size(GRPC_BYTES_MAX);
     let (health, health_service) = tonic_health::server::health_reporter();
-    health.set_serving::<RecordsServer<Door>>().await;
-    let mut routes = Routes::new(records).add_service(health_service);
+    health.set_serving::<RecordsServer<RecordsService>>().await;
+    let mut routes = Routes::new(records)
+        .add_service(health_service.max_decoding_message_size(HEALTH_BYTES_MAX));
     let reflection = || {
         tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(DESCRIPTOR)
@@ -108,61 +121,92 @@ pub(crate) async fn converse(stream: TcpStream, desk: &Rc<Desk>) {
         routes = routes.add_service(service);
     }
     let routes = TowerToHyperService::new(routes.prepare());
-    let writes = Arc::clone(&desk.grpc_writes);
-    let service = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
-        let (routes, writes) = (routes.clone(), Arc::clone(&writes));
+    let service = service_fn(|mut request: hyper::Request<hyper::body::Incoming>| {
+        let (routes, peer) = (routes.clone(), Rc::clone(peer));
         async move {
-            // A message is whole in memory before anybody can judge it.
-            let _turn = match request.uri().path().ends_with("/Produce") {
-                true => writes.acquire_owned().await.ok(),
-                false => None,
+            let mut share = None;
+            if !request.uri().path().starts_with("/grpc.health.v1.Health/") {
+                let visitor = match peer.identify(request.headers()).await {
+                    Ok(visitor) => visitor,
+                    Err(problem) => return Ok(status(&problem).into_http()),
+                };
+                share.clone_from(&visitor.share);
+                let (door, calls) = mpsc::channel(1);
+                request.extensions_mut().insert(Door(door));
+                spawn_local(carry_out(visitor, calls));
+            }
+            // A message is whole in memory before its topic is known.
+            if !request.uri().path().ends_with("/Produce") {
+                let budgets = share
+                    .iter()
+                    .flat_map(|share| [&share.grpc_bytes, &peer.desk.grpc_bytes]);
+                let budgets = budgets.map(Arc::clone).collect();
+                return routes
+                    .call(request.map(|body| Metered::new(body, budgets)))
+                    .await;
+            }
+            let _own_turn = match &share {
+                Some(share) => share.grpc_writes.acquire().await.ok(),
+                None => None,
             };
-            routes.call(request).await
+            let _turn = peer.desk.grpc_writes.acquire().await;
+            let answered = timeout(BODY_TIME_MAX + ANSWER_TIME_MAX, routes.call(request)).await;
+            answered.unwrap_or_else(|_| {
+                Ok(Status::deadline_exceeded("the message came too slowly").into_http())
+            })
         }
     });
     let served = http2::Builder::new(OnThisThread)
         .timer(TokioTimer::new())
         .max_concurrent_streams(GRPC_STREAMS_MAX)
+        .initial_stream_window_size(GRPC_CALL_WINDOW_BYTES)
+        .initial_connection_window_size(GRPC_WINDOW_BYTES)
         .serve_connection(TokioIo::new(stream), service);
-    // Its errors are the client's.
-    drop(served.await);
-    listening.abort();
-}
-
-async fn listen(desk: Rc<Desk>, mut calls: mpsc::Receiver<Call>) {
-    while let Some(call) = calls.recv().await {
-        let desk = Rc::clone(&desk);
-        spawn_local(async move {
-            match call {
-                Call::Ask {
-                    method,
-                    address,
-                    body,
-                    mut answer,
-                } => {
-                    let ask = routes::ask_inside(&desk, (&method, &address), body);
-                    // Whoever gave up waits for nothing any more.
-                    let Either::First(answered) = either(ask, answer.closed()).await else {
-                        return;
-                    };
-                    let answered = answered
-                        .map(|answer| answer.text)
-                        .map_err(|problem| status(&problem));
-                    // The client may be gone.
-                    answer.send(answered).ok();
-                }
-                Call::Talk { questions, answers } => talk(&desk, questions, answers).await,
-            }
-        });
+    let mut served = pin!(served);
+    if let Either::Second(()) = either(served.as_mut(), peer.overdue()).await {
+        served.as_mut().graceful_shutdown();
+        // Its errors are the client's.
+        drop(served.await);
     }
 }
 
-async fn talk(
-    desk: &Rc<Desk>,
-    mut questions: mpsc::Receiver<String>,
-    answers: mpsc::Sender<Bytes>,
-) {
-    let talk = Talk::open(desk, answers);
+async fn carry_out(visitor: Rc<Visitor>, mut calls: mpsc::Receiver<Call>) {
+    match calls.recv().await {
+        None => {}
+        Some(Call::Ask {
+            method,
+            address,
+            body,
+            mut answer,
+        }) => {
+            let ask = Box::pin(routes::ask_inside(&visitor, (&method, &address), body));
+            // Whoever gave up waits for nothing any more.
+            let Either::First(answered) = either(ask, answer.closed()).await else {
+                return;
+            };
+            let answered = answered
+                .map(|answer| answer.text)
+                .map_err(|problem| status(&problem));
+            // The client may be gone.
+            answer.send(answered).ok();
+        }
+        Some(Call::Talk {
+            questions,
+            answers,
+            end,
+        }) => {
+            let talk = Talk::open(&visitor, answers);
+            let left = Rc::downgrade(&talk);
+            let revoked = visitor.revoked(|| visitor.check());
+            if let Either::First(problem) = either(revoked, hear(talk, questions)).await {
+                left.upgrade().inspect(|talk| talk.end());
+                end.send(status(&problem)).await.ok();
+            }
+        }
+    }
+}
+
+async fn hear(talk: Rc<Talk>, mut questions: mpsc::Receiver<String>) {
     while let Some(question) = questions.recv().await {
         let turn = talk.turn().await;
         Rc::clone(&talk).hear(&question, turn);
@@ -201,6 +245,11 @@ fn status(problem: &Problem) -> Status {
 }
 
 impl Door {
+    fn of<T>(request: &Request<T>) -> Result<Self, Status> {
+        let door = request.extensions().get().cloned();
+        door.ok_or_else(|| Status::unauthenticated("the call has no login"))
+    }
+
     async fn ask(
         &self,
         method: Method,
@@ -222,19 +271,19 @@ impl Door {
 }
 
 #[tonic::async_trait]
-impl Records for Door {
+impl Records for RecordsService {
     async fn produce(
         &self,
         request: Request<ProduceRequest>,
     ) -> Result<Response<ProduceResponse>, Status> {
-        let request = request.into_inner();
+        let (door, request) = (Door::of(&request)?, request.into_inner());
         let address = format!(
             "{}?acks={}",
             messages::address(&request.topic),
             messages::acks(request.acks)
         );
         let body = messages::records(request.records).to_string();
-        let answer = self.ask(Method::POST, address, body).await?;
+        let answer = door.ask(Method::POST, address, body).await?;
         Ok(Response::new(messages::stored(&answer)))
     }
 
@@ -242,14 +291,14 @@ impl Records for Door {
         &self,
         request: Request<FetchRequest>,
     ) -> Result<Response<FetchResponse>, Status> {
-        let request = request.into_inner();
+        let (door, request) = (Door::of(&request)?, request.into_inner());
         let wishes = messages::wishes(&request);
         let wishes = wishes
             .iter()
             .map(|(name, wish)| format!("{name}={}", crate::query::encode(wish)));
         let wishes = wishes.collect::<Vec<_>>().join("&");
         let address = format!("{}?{wishes}", messages::address(&request.topic));
-        let answer = self.ask(Method::GET, address, String::new()).await?;
+        let answer = door.ask(Method::GET, address, String::new()).await?;
         if messages::is_cut(&answer) {
             let detail = "a record has more than 16 MiB: Kafka clients can read it";
             return Err(Status::out_of_range(detail));
@@ -265,13 +314,24 @@ impl Records for Door {
     ) -> Result<Response<Self::StreamStream>, Status> {
         let (ask, questions) = mpsc::channel(4);
         let (answers, answered) = mpsc::channel(4);
-        let call = Call::Talk { questions, answers };
+        let (end, ended) = mpsc::channel(1);
+        let fail = end.clone();
+        let call = Call::Talk {
+            questions,
+            answers,
+            end,
+        };
+        let door = Door::of(&request)?;
         let gone = |_| status(&Problem::new(BUSY, "the broker stops"));
-        self.0.send(call).await.map_err(gone)?;
+        door.0.send(call).await.map_err(gone)?;
         let mut incoming = request.into_inner();
         tokio::spawn(async move {
             // The end of the questions ends what runs for them.
-            while let Some(Ok(question)) = incoming.next().await {
+            while let Some(question) = incoming.next().await {
+                let question = match question {
+                    Ok(question) => question,
+                    Err(status) => return drop(fail.send(status).await),
+                };
                 if ask
                     .send(messages::question(question).to_string())
                     .await
@@ -282,6 +342,8 @@ impl Records for Door {
             }
         });
         let answers = ReceiverStream::new(answered).map(|answer| Ok(messages::answer(&answer)));
-        Ok(Response::new(Box::pin(answers)))
+        Ok(Response::new(Box::pin(
+            answers.merge(ReceiverStream::new(ended).map(Err)),
+        )))
     }
 }

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use api::Problem;
 use api::problem::{FOREIGN_HOST, FOREIGN_PAGE, HEAD_TOO_LARGE};
 use hyper::body::Body;
-use hyper::header::{HOST, HeaderMap, HeaderName, ORIGIN};
+use hyper::header::{HOST, HeaderMap, HeaderName, ORIGIN, UPGRADE};
 use hyper::{Method, Request};
 use model::limits::http::HEAD_BYTES_MAX;
 
@@ -76,6 +76,26 @@ fn without_port(host: &str) -> &str {
     }
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
     name.strip_suffix('.').unwrap_or(name)
+}
+
+/// Whether a browser sent the request.
+pub(crate) fn is_from_browser(headers: &HeaderMap) -> bool {
+    headers.contains_key("sec-fetch-site") || headers.contains_key(ORIGIN)
+}
+
+/// A browser attaches a cookie by itself, so a change with a cookie must say which page asks for it.
+///
+/// # Errors
+/// It does not.
+pub(crate) fn check_cookie<B>(request: &Request<B>) -> Result<(), Problem> {
+    let is_harmless = request.method().is_safe() && !request.headers().contains_key(UPGRADE);
+    match is_harmless || is_from_browser(request.headers()) {
+        true => Ok(()),
+        false => Err(Problem::new(
+            FOREIGN_PAGE,
+            "a change with a session cookie needs an Origin header",
+        )),
+    }
 }
 
 /// Browsers say for whose page they ask; who says nothing is none.

@@ -7,10 +7,13 @@
 
 use std::time::Duration;
 
+use api::access::{Operation, Resource};
 use model::meter::table::CoreMeters;
 use serde_json::{Value, json};
 
+use crate::access::Visitor;
 use crate::answer::{Answer, TEXT};
+use crate::desk::Desk;
 use crate::state::{Phase, State};
 
 /// From this level on appends are refused.
@@ -49,6 +52,23 @@ pub fn is_live(cores: &[CoreMeters], limits: &Limits) -> bool {
 
 fn all_ok(checks: &[Check]) -> bool {
     checks.iter().all(|check| check.is_ok)
+}
+
+type Probe = fn(&Desk) -> Vec<Check>;
+
+/// The only paths besides the console's files that answer without a login.
+pub(crate) const PROBES: [(&str, Probe); 3] = [
+    ("/health/live", |desk| live(desk.meters(), &desk.limits)),
+    ("/health/ready", |desk| ready(&desk.state, &desk.limits)),
+    ("/health/startup", |desk| startup(&desk.state)),
+];
+
+/// The checks behind a path.
+pub(crate) fn find(path: &str) -> Option<Probe> {
+    PROBES
+        .iter()
+        .find(|(own, _)| *own == path)
+        .map(|(_, probe)| *probe)
 }
 
 /// `/health/startup`.
@@ -164,6 +184,19 @@ pub(crate) fn answer(checks: &[Check], form: Form) -> Answer {
         Form::Text => Answer::new(TEXT, as_text(checks)),
     };
     answer.with_status(if all_ok(checks) { 200 } else { 503 })
+}
+
+/// The same for a client. One that may not describe the cluster gets the verdict alone.
+pub(crate) fn shown(checks: &[Check], visitor: Option<&Visitor>, form: Form) -> Answer {
+    if visitor.is_some_and(|visitor| visitor.may(Operation::Describe, Resource::Cluster)) {
+        return answer(checks, form);
+    }
+    let is_ok = all_ok(checks);
+    let answer = match form {
+        Form::Json => Answer::json(&json!({ "ok": is_ok, "checks": [] })),
+        Form::Text => Answer::new(TEXT, if is_ok { "ok\n" } else { "failed\n" }),
+    };
+    answer.with_status(if is_ok { 200 } else { 503 })
 }
 
 fn as_text(checks: &[Check]) -> String {

@@ -6,6 +6,7 @@
 //! Source: gateway.md sections 1, 3, 6 and 7.
 #![forbid(unsafe_code)]
 
+mod access;
 mod alerts;
 mod answer;
 mod ask;
@@ -38,6 +39,7 @@ mod process;
 mod query;
 mod records;
 mod routes;
+mod security;
 mod server;
 mod socket;
 mod start;

@@ -117,7 +117,7 @@ pub(crate) fn number(query: &Query, name: &str) -> Result<Option<usize>, Problem
 }
 
 /// Whether `name` has `wanted` in it, in whatever case; with `*` or `?` the whole of it must fit.
-fn matches(wanted: &str, name: &str) -> bool {
+pub(crate) fn matches(wanted: &str, name: &str) -> bool {
     let (wanted, name) = (wanted.to_lowercase(), name.to_lowercase());
     match wanted.contains(['*', '?']) {
         true => fits(wanted.as_bytes(), name.as_bytes()),

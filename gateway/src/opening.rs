@@ -23,6 +23,7 @@ pub(crate) enum Opening {
     Http,
     /// HTTP/2 without TLS, as gRPC speaks it.
     Http2,
+    Tls,
     Other(&'static str),
 }
 
@@ -36,7 +37,7 @@ impl Opening {
     /// Judges by the first byte: a Kafka request begins with its length, which is below 2^29.
     pub(crate) const fn of(first: u8) -> Self {
         match first {
-            TLS_HANDSHAKE => Self::Other("TLS"),
+            TLS_HANDSHAKE => Self::Tls,
             0..=0x1f if first != b'\r' && first != b'\n' => Self::Other("Kafka's protocol"),
             _ => Self::Http,
         }
@@ -75,7 +76,9 @@ pub(crate) async fn refuse(stream: TcpStream, protocol: &'static str, desk: &Des
     }
     let detail = format!(
         "{protocol} on the HTTP port; Kafka clients connect to {}",
-        kafka.unwrap_or("the address of kafka-listen")
+        kafka
+            .filter(|_| !desk.access.policy.is_enforced)
+            .unwrap_or("the address of kafka-listen")
     );
     if let Ok(Ok(())) = timeout(HEAD_TIME_MAX, stream.writable()).await {
         refuse_at_once(stream, &Problem::new(NOT_HTTP, detail));

@@ -19,7 +19,7 @@ use serde_json::value::RawValue;
 use value::Form;
 
 pub(crate) use hub::Hub;
-pub(crate) use reading::{PARAMETERS as READ, Reading, parse, read};
+pub(crate) use reading::{PARAMETERS as READ, Reading, UNPACKED_BYTES_MAX, fetch, parse, read};
 pub(crate) use searching::{PARAMETERS as SEARCH, search};
 pub(crate) use writing::{PARAMETERS as WRITE, write, write_lines};
 

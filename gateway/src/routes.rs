@@ -1,204 +1,141 @@
 //! Paths and what is there.
 //!
-//! Owns: the table of paths, the order in which a request is judged and answered.
-//! Never: answers a request that the guard refused, or reads a body that there is no room for.
+//! Owns: the order in which a request is judged and answered.
+//! Never: answers a request that the guard refused, or reads a body before login and rights were judged.
 //! Invariants: whatever goes wrong is answered as a problem.
 //! Source: gateway.md section 3.
 
-use std::pin::Pin;
+mod table;
+
 use std::rc::Rc;
 use std::time::Duration;
 
 use api::Problem;
+use api::audit::AuditResult;
 use api::problem::{self, METHOD, NO_SUCH_PATH};
 use bytes::Bytes;
 use hyper::body::Incoming;
-use hyper::header::{ACCEPT, ACCEPT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, IF_NONE_MATCH};
-use hyper::http::request::Parts;
+use hyper::header::{
+    ACCEPT, ACCEPT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, IF_NONE_MATCH, WWW_AUTHENTICATE,
+};
 use hyper::{Method, Request, Response};
 use tokio::time::timeout;
 
+use crate::access::sessions::Scheme;
+use crate::access::{Peer, Visitor};
 use crate::answer::{Answer, JSON, NDJSON, Sent, TEXT};
 use crate::ask::Ask;
 use crate::body::{self, Room};
 use crate::desk::Desk;
 use crate::metrics::{self, Form};
 use crate::query::{self, Query};
-use crate::{
-    alerts, benchmarks, broker, changes, clock, configs, console, doctor, events, groups, guard,
-    health, history, openapi, process, records, socket, topics,
-};
+use crate::{clock, console, guard, health, process, records, socket};
+use table::{Handler, ROUTES, Route};
 
 /// How long a scraper waits for what only the cores know: a core that hangs must be seen, not waited for.
 const SURVEY_TIME_MAX: Duration = Duration::from_secs(1);
 
-type Answering = Pin<Box<dyn Future<Output = Result<Answer, Problem>>>>;
-
-/// How a path is answered.
-#[derive(Clone, Copy)]
-enum Handler {
-    /// From what the gateway has.
-    Now(fn(&Ask) -> Result<Answer, Problem>),
-    /// By asking the cores.
-    Later(fn(Ask) -> Answering),
-}
-
-pub(crate) struct Route {
-    method: Method,
-    path: &'static str,
-    parameters: &'static [&'static str],
-    handler: Handler,
-}
-
-const fn now(path: &'static str, handler: fn(&Ask) -> Result<Answer, Problem>) -> Route {
-    Route {
-        method: Method::GET,
-        path,
-        parameters: &[],
-        handler: Handler::Now(handler),
-    }
-}
-
-macro_rules! later {
-    ($method:ident $path:literal $parameters:expr, $handler:path) => {
-        Route {
-            method: Method::$method,
-            path: $path,
-            parameters: $parameters,
-            handler: Handler::Later(|ask| Box::pin($handler(ask))),
-        }
-    };
-}
-
 /// Records may come without end there.
 const RECORDS: &str = "/v1/topics/{}/records";
 
-const ROUTES: &[Route] = &[
-    now("/openapi.json", |_| Ok(openapi::document())),
-    now("/health/live", |ask| {
-        let checks = health::live(ask.desk.meters(), &ask.desk.limits);
-        Ok(health::answer(&checks, ask.health_form()))
-    }),
-    now("/health/ready", |ask| {
-        let checks = health::ready(&ask.desk.state, &ask.desk.limits);
-        Ok(health::answer(&checks, ask.health_form()))
-    }),
-    now("/health/startup", |ask| {
-        let checks = health::startup(&ask.desk.state);
-        Ok(health::answer(&checks, ask.health_form()))
-    }),
-    now("/errors/{}", |ask| explain(ask.name(0))),
-    now("/v1/cluster", |ask| {
-        broker::cluster(&ask.desk).map(|value| Answer::json(&value))
-    }),
-    now("/v1/cores", |ask| {
-        broker::cores(&ask.desk).map(|value| Answer::json(&value))
-    }),
-    Route {
-        method: Method::GET,
-        path: "/v1/events",
-        parameters: events::PARAMETERS,
-        handler: Handler::Now(list_events),
-    },
-    Route {
-        method: Method::GET,
-        path: "/v1/history",
-        parameters: history::READ,
-        handler: Handler::Now(history::read),
-    },
-    Route {
-        method: Method::GET,
-        path: "/v1/latency",
-        parameters: history::LATENCY,
-        handler: Handler::Now(history::latency),
-    },
-    Route {
-        method: Method::GET,
-        path: "/v1/latency/slowest",
-        parameters: history::LATENCY,
-        handler: Handler::Now(history::slowest),
-    },
-    now("/v1/alerts", |ask| Ok(alerts::list(ask))),
-    later!(POST "/v1/alerts/silences" &[], alerts::silence),
-    now("/v1/alert-rules", |ask| Ok(alerts::list_rules(ask))),
-    later!(PUT "/v1/alert-rules/{}" &[], alerts::change_rule),
-    later!(DELETE "/v1/alert-rules/{}" &[], alerts::remove_rule),
-    later!(POST "/v1/alert-rules/{}/test" &[], alerts::try_rule),
-    now("/v1/sinks", |ask| Ok(alerts::list_sinks(ask))),
-    later!(PUT "/v1/sinks/{}" &[], alerts::change_sink),
-    later!(DELETE "/v1/sinks/{}" &[], alerts::remove_sink),
-    later!(POST "/v1/sinks/{}/test" &[], alerts::try_sink),
-    later!(GET "/v1/doctor" &[], doctor::look),
-    later!(POST "/v1/doctor/bundle" &[], doctor::bundle),
-    now("/v1/benchmarks", |ask| Ok(benchmarks::list(ask))),
-    later!(POST "/v1/benchmarks" &[], benchmarks::start),
-    Route {
-        method: Method::GET,
-        path: "/v1/benchmarks/{}",
-        parameters: benchmarks::READ,
-        handler: Handler::Now(benchmarks::read),
-    },
-    later!(POST "/v1/benchmarks/{}/stop" &[], benchmarks::stop),
-    now("/v1/changes", |ask| Ok(changes::list(ask))),
-    later!(POST "/v1/changes/{}/undo" &[], changes::undo),
-    later!(GET "/v1/configs" &[], configs::list),
-    later!(PATCH "/v1/configs" topics::CHANGE, configs::alter),
-    later!(GET "/metrics" &[], scrape),
-    later!(GET "/v1/topics" topics::LIST, topics::list),
-    later!(POST "/v1/topics" topics::CHANGE, topics::create),
-    later!(GET "/v1/topics/{}" &[], topics::describe),
-    later!(PATCH "/v1/topics/{}" topics::CHANGE, topics::alter),
-    later!(DELETE "/v1/topics/{}" topics::CHANGE, topics::delete),
-    later!(GET "/v1/topics/{}/partitions" &[], topics::partitions),
-    later!(GET "/v1/topics/{}/configs" &[], topics::configs),
-    later!(POST "/v1/topics/{}/purge" topics::CHANGE, topics::purge::purge),
-    later!(GET "/v1/topics/{}/records" records::READ, records::read),
-    later!(GET "/v1/topics/{}/search" records::SEARCH, records::search),
-    later!(POST "/v1/topics/{}/records" records::WRITE, records::write),
-    later!(GET "/v1/groups" groups::PARAMETERS, groups::list),
-    later!(GET "/v1/groups/{}" &[], groups::describe),
-    later!(DELETE "/v1/groups/{}" topics::CHANGE, groups::delete),
-    later!(POST "/v1/groups/{}/offsets" topics::CHANGE, groups::moving::move_offsets),
-    later!(DELETE "/v1/groups/{}/topics/{}" topics::CHANGE, groups::forget_topic),
-];
-
 /// Answers one request.
-pub(crate) async fn answer(desk: &Rc<Desk>, request: Request<Incoming>) -> Response<Sent> {
-    let name = desk.name_request();
+pub(crate) async fn answer(peer: &Peer, request: Request<Incoming>) -> Response<Sent> {
+    let name = peer.desk.name_request();
     let path = request.uri().path().to_owned();
-    let judged = guard::check(&request, |name| is_own_name(desk, name));
-    if judged.is_ok() && socket::is_wanted(&request) {
-        return socket::open(desk, request)
-            .unwrap_or_else(|problem| Answer::problem(&problem, &name).into_response());
-    }
-    let answer = match judged {
-        Ok(()) => find(desk, request).await,
-        Err(problem) => Err(problem),
+    // A browser would answer a Basic challenge with a dialog of its own, and then keep the password beyond a logout.
+    let challenge = match guard::is_from_browser(request.headers()) {
+        true => r#"Bearer realm="RapidMQ""#,
+        false => r#"Basic realm="RapidMQ", charset="UTF-8", Bearer realm="RapidMQ""#,
     };
-    let answer = answer.unwrap_or_else(|problem| {
-        tracing::debug!(
-            request = name,
-            code = problem.kind.code,
-            path,
-            "an HTTP request was refused: {}",
-            problem.detail
-        );
-        let answer = Answer::problem(&problem, &name);
-        answer.allowing(methods(&path))
-    });
-    answer.into_response()
+    Box::pin(admit(peer, request))
+        .await
+        .unwrap_or_else(|problem| {
+            tracing::debug!(
+                request = name,
+                code = problem.kind.code,
+                // A user may paste a whole access token where its id belongs.
+                path = path.split(api::token::PREFIX).next(),
+                "an HTTP request was refused: {}",
+                problem
+                    .detail
+                    .split(api::token::PREFIX)
+                    .next()
+                    .unwrap_or_default()
+            );
+            let answer = Answer::problem(&problem, &name);
+            let answer = match answer.status {
+                401 => answer.with_header(WWW_AUTHENTICATE, challenge),
+                _ => answer.allowing(methods(&path)),
+            };
+            answer.into_response()
+        })
 }
 
-async fn find(desk: &Rc<Desk>, request: Request<Incoming>) -> Result<Answer, Problem> {
-    let (head, incoming) = request.into_parts();
-    let path = head.uri.path();
-    let (route, names) = match route_of(&head.method, path) {
-        Ok(found) => found,
-        Err(problem) => return of_console(&head).ok_or(problem),
+async fn admit(peer: &Peer, request: Request<Incoming>) -> Result<Response<Sent>, Problem> {
+    let desk = &peer.desk;
+    // Under TLS the browser has compared the name with the certificate, so no foreign name can be rebound to this port.
+    let is_certified = peer.is_encrypted() && desk.access.policy.is_enforced;
+    guard::check(&request, |name| is_certified || is_own_name(desk, name))?;
+    if let Some(answer) = probe(peer, &request).await? {
+        return Ok(answer.into_response());
+    }
+    // The login page is not offered where the password would travel in the clear.
+    peer.check_privacy()?;
+    let found = route_of(request.method(), request.uri().path());
+    if found.is_err()
+        && let Some(file) = of_console(&request)
+    {
+        return Ok(file.into_response());
+    }
+    let visitor = peer.identify(request.headers()).await?;
+    if visitor.has_session() {
+        guard::check_cookie(&request)?;
+    }
+    if socket::is_wanted(&request) {
+        return socket::open(visitor, request);
+    }
+    let scheme = peer.scheme(request.headers());
+    Ok(serve(&visitor, scheme, found?, request)
+        .await?
+        .into_response())
+}
+
+/// Health, if the request asks for it.
+async fn probe(peer: &Peer, request: &Request<Incoming>) -> Result<Option<Answer>, Problem> {
+    let (method, path) = (request.method(), request.uri().path());
+    let Some(checks) = health::find(path) else {
+        return Ok(None);
     };
+    if !matches!(*method, Method::GET | Method::HEAD) {
+        return Err(Problem::new(METHOD, format!("{method} {path}")));
+    }
+    Query::parse(request.uri().query().unwrap_or_default(), &[])?;
+    let form = match text(request.headers(), ACCEPT).contains(JSON) {
+        true => health::Form::Json,
+        false => health::Form::Text,
+    };
+    let visitor = peer.identify(request.headers()).await;
+    Ok(Some(health::shown(
+        &checks(&peer.desk),
+        visitor.as_deref().ok(),
+        form,
+    )))
+}
+
+async fn serve(
+    visitor: &Rc<Visitor>,
+    scheme: Scheme,
+    (route, names): (&Route, Vec<String>),
+    request: Request<Incoming>,
+) -> Result<Answer, Problem> {
+    route.needs.judge(visitor, &names)?;
+    let desk = &visitor.desk;
+    let (head, incoming) = request.into_parts();
     let query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
     let ask = Ask {
         desk: Rc::clone(desk),
+        visitor: Rc::clone(visitor),
+        scheme,
         query,
         body: Bytes::new(),
         _room: None,
@@ -213,6 +150,8 @@ async fn find(desk: &Rc<Desk>, request: Request<Incoming>) -> Result<Answer, Pro
         return records::write_lines(ask, incoming).await;
     }
     let (body, room) = body::read(desk, incoming).await?;
+    // A client may hold its body back until its rights are gone.
+    route.needs.judge(visitor, &ask.names)?;
     carry_out(
         route,
         Ask {
@@ -226,31 +165,56 @@ async fn find(desk: &Rc<Desk>, request: Request<Incoming>) -> Result<Answer, Pro
 }
 
 async fn carry_out(route: &Route, ask: Ask) -> Result<Answer, Problem> {
-    let desk = Rc::clone(&ask.desk);
+    let (visitor, names) = (Rc::clone(&ask.visitor), ask.names.clone());
+    let resource = || {
+        format!(
+            "http:{}",
+            route
+                .path
+                .replacen("{}", names.first().map_or("", String::as_str), 1)
+        )
+    };
+    if let Some(action) = route.action {
+        // Noted first: a client that leaves early must not escape the record.
+        visitor.note(action, AuditResult::Allowed, resource());
+    }
     let answer = match route.handler {
         Handler::Now(handler) => handler(&ask),
+        // A read may wait for a minute. A change is never broken off halfway.
+        Handler::Later(handler) if route.method.is_safe() => {
+            visitor
+                .watching(|| route.needs.judge(&visitor, &names), handler(ask))
+                .await
+        }
         Handler::Later(handler) => handler(ask).await,
-    }?;
-    if !route.method.is_safe() && route.path != RECORDS {
-        // Whoever changed something wants to see it.
-        desk.forget_tables();
+    };
+    if let (Some(action), Err(_)) = (route.action, &answer) {
+        visitor.note(action, AuditResult::Failed, resource());
     }
-    Ok(answer)
+    if answer.is_ok() && !route.method.is_safe() && route.path != RECORDS {
+        // Whoever changed something wants to see it.
+        visitor.desk.forget_tables();
+    }
+    answer
 }
 
 /// A request that came through a socket: the same operations, as JSON.
 ///
 /// # Errors
-/// There is no such path or parameter.
+/// There is no such path or parameter, or a right is missing.
 pub(crate) fn inside(
-    desk: &Rc<Desk>,
+    visitor: &Rc<Visitor>,
     (method, address): (&Method, &str),
     body: String,
 ) -> Result<(&'static Route, Ask), Problem> {
     let (path, query) = address.split_once('?').unwrap_or((address, ""));
     let (route, names) = route_of(method, path)?;
+    route.needs.judge(visitor, &names)?;
+    let desk = &visitor.desk;
     let ask = Ask {
         desk: Rc::clone(desk),
+        visitor: Rc::clone(visitor),
+        scheme: Scheme::Http,
         query: Query::parse(query, route.parameters)?,
         _room: Some(Room::hold(desk, body.len())?),
         body: body.into(),
@@ -268,25 +232,32 @@ pub(crate) fn inside(
 /// # Errors
 /// As for any request.
 pub(crate) async fn ask_inside(
-    desk: &Rc<Desk>,
+    visitor: &Rc<Visitor>,
     to: (&Method, &str),
     body: String,
 ) -> Result<Answer, Problem> {
-    let (route, ask) = inside(desk, to, body)?;
+    if let Some(checks) = health::find(to.1) {
+        return Ok(health::shown(
+            &checks(&visitor.desk),
+            Some(visitor),
+            health::Form::Json,
+        ));
+    }
+    let (route, ask) = inside(visitor, to, body)?;
     carry_out(route, ask).await
 }
 
 /// A file of the console; or a page of it, for whoever wants one: a script that asks for a wrong path gets no page.
-fn of_console(head: &Parts) -> Option<Answer> {
-    if !matches!(head.method, Method::GET | Method::HEAD) {
+fn of_console(request: &Request<Incoming>) -> Option<Answer> {
+    if !matches!(*request.method(), Method::GET | Method::HEAD) {
         return None;
     }
-    let path = head.uri.path();
+    let path = request.uri().path();
     let browser = console::Browser {
-        takes: &text(&head.headers, ACCEPT_ENCODING),
-        has: &text(&head.headers, IF_NONE_MATCH),
+        takes: &text(request.headers(), ACCEPT_ENCODING),
+        has: &text(request.headers(), IF_NONE_MATCH),
     };
-    let wants_page = || text(&head.headers, ACCEPT).contains("text/html");
+    let wants_page = || text(request.headers(), ACCEPT).contains("text/html");
     let is_page = || path == "/" || wants_page() && !path.starts_with("/v1/");
     console::file(path, browser).or_else(|| is_page().then(|| console::page(path)))
 }
@@ -339,6 +310,9 @@ fn names_in(pattern: &str, path: &str) -> Option<Vec<String>> {
 
 /// Methods that a path has, for whoever used another.
 fn methods(path: &str) -> String {
+    if health::find(path).is_some() {
+        return "GET, HEAD".to_owned();
+    }
     let here = ROUTES
         .iter()
         .filter(|route| names_in(route.path, path).is_some());
@@ -380,7 +354,9 @@ async fn scrape(ask: Ask) -> Result<Answer, Problem> {
     // What takes longer is there at the next scrape; this one has what was known before.
     let tables = timeout(SURVEY_TIME_MAX, desk.tables()).await.ok();
     let tables = tables.and_then(Result::ok).or_else(|| desk.known_tables());
-    let listed = tables.map_or_else(Vec::new, |tables| metrics::survey(&tables, &desk.topics()));
+    let listed = tables.map_or_else(Vec::new, |tables| {
+        metrics::survey(&ask.visitor.filter(tables), &ask.visitor.topics())
+    });
     let form = Form::of(&ask.accept);
     let page = metrics::write((&families, &listed), desk.version, form);
     Ok(Answer::new(form.name(), page))

@@ -5,6 +5,7 @@
 //! Invariants: new clients are answered until the process ends, also during a stop.
 //! Source: gateway.md sections 1 and 3.
 
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
@@ -15,6 +16,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 
+use crate::access::{self, Peer};
 use crate::connection;
 use crate::desk::Desk;
 use crate::either::{Either, either};
@@ -36,12 +38,13 @@ pub(crate) async fn serve(
 ) {
     let begun = Rc::new(Begun::new(0));
     spawn_local(history::keep(Rc::clone(&desk)));
+    spawn_local(access::forward(Rc::clone(&desk)));
     spawn_local(alerts::keep(Rc::clone(&desk)));
     spawn_local(benchmarks::tidy(Rc::clone(&desk)));
     spawn_local(see_off(Rc::clone(&desk), Rc::clone(&begun), is_idle));
     loop {
         match either(listener.accept(), &mut left).await {
-            Either::First(Ok((stream, _))) => seat(stream, &desk, &begun),
+            Either::First(Ok((stream, client))) => seat(stream, client.ip(), &desk, &begun),
             Either::First(Err(error)) => {
                 if desk.may_remark() {
                     tracing::warn!(%error, "an HTTP connection could not be accepted");
@@ -53,15 +56,19 @@ pub(crate) async fn serve(
     }
 }
 
-fn seat(stream: TcpStream, desk: &Rc<Desk>, begun: &Rc<Begun>) {
+fn seat(stream: TcpStream, client: IpAddr, desk: &Rc<Desk>, begun: &Rc<Begun>) {
     // The kernel closes what a client leaves unread, whatever the answer's state is here.
     let unread_ms = u32::try_from(UNREAD_TIME_MAX.as_millis()).unwrap_or(u32::MAX);
     rustix::net::sockopt::set_tcp_user_timeout(&stream, unread_ms).ok();
     match desk.admit() {
         Ok(seat) => {
-            let (desk, begun) = (Rc::clone(desk), Rc::clone(begun));
+            let (peer, begun) = (Peer::new(desk, client), Rc::clone(begun));
             spawn_local(async move {
-                connection::converse(stream, &desk, &begun).await;
+                either(
+                    Box::pin(connection::converse(stream, &peer, &begun)),
+                    peer.expelled(),
+                )
+                .await;
                 drop(seat);
             });
         }

@@ -9,11 +9,13 @@ mod subscription;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use api::Problem;
+use api::access::Operation;
 use api::problem::{BAD_BODY, BUSY, UNKNOWN_PARTITION};
 use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt};
@@ -36,6 +38,7 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 
+use crate::access::Visitor;
 use crate::answer::{Sent, problem_json};
 use crate::desk::Desk;
 use crate::either::{Either, either};
@@ -113,7 +116,10 @@ pub(crate) fn is_wanted<B>(request: &Request<B>) -> bool {
 ///
 /// # Errors
 /// The request is no handshake, or there are as many sockets as there may be.
-pub(crate) fn open<B>(desk: &Rc<Desk>, mut request: Request<B>) -> Result<Response<Sent>, Problem> {
+pub(crate) fn open<B>(
+    visitor: Rc<Visitor>,
+    mut request: Request<B>,
+) -> Result<Response<Sent>, Problem> {
     let headers = request.headers();
     let key = headers
         .get(SEC_WEBSOCKET_KEY)
@@ -124,13 +130,18 @@ pub(crate) fn open<B>(desk: &Rc<Desk>, mut request: Request<B>) -> Result<Respon
         .get(SEC_WEBSOCKET_PROTOCOL)
         .and_then(|value| value.to_str().ok());
     let is_named = named.is_some_and(|all| all.split(',').any(|one| one.trim() == PROTOCOL));
-    if desk.sockets.available_permits() == 0 {
+    if visitor.desk.sockets.available_permits() == 0 {
         return Err(Problem::new(BUSY, "as many sockets are open as may"));
     }
+    let claim = visitor
+        .share
+        .as_ref()
+        .map(|share| share.socket())
+        .transpose()?;
     let upgraded = hyper::upgrade::on(&mut request);
-    let desk = Rc::clone(desk);
     spawn_local(async move {
-        let Ok(_seat) = desk.sockets.try_acquire() else {
+        let _claim = claim;
+        let Ok(_seat) = visitor.desk.sockets.try_acquire() else {
             return;
         };
         if let Ok(upgraded) = upgraded.await {
@@ -143,7 +154,7 @@ pub(crate) fn open<B>(desk: &Rc<Desk>, mut request: Request<B>) -> Result<Respon
                 Some(config),
             )
             .await;
-            converse(&desk, stream).await;
+            converse(&visitor, stream).await;
         }
     });
     let mut response = Response::new(Sent::Whole(Bytes::new()));
@@ -165,6 +176,7 @@ pub(crate) fn open<B>(desk: &Rc<Desk>, mut request: Request<B>) -> Result<Respon
 /// What runs for a client.
 pub(crate) struct Talk {
     desk: Rc<Desk>,
+    visitor: Rc<Visitor>,
     /// As long as clients do not take them they count.
     answers: Sender<Bytes>,
     asking: Arc<Semaphore>,
@@ -173,23 +185,37 @@ pub(crate) struct Talk {
 
 type Stream = WebSocketStream<TokioIo<hyper::upgrade::Upgraded>>;
 
-async fn converse(desk: &Rc<Desk>, stream: Stream) {
+async fn converse(visitor: &Rc<Visitor>, stream: Stream) {
     let (mut sink, mut source) = stream.split();
     let (answers, mut queue) = mpsc::channel::<Bytes>(4);
-    let talk = Talk::open(desk, answers);
-    let mut phases = desk.state.phases();
+    let talk = Talk::open(visitor, answers);
+    let mut phases = visitor.desk.state.phases();
+    let mut last_message = pin!(async {
+        let stop = phases.wait_for(|phase| *phase == Phase::Stopping);
+        match either(stop, visitor.revoked(|| visitor.check())).await {
+            Either::First(_) => json!({ "done": "stopping" }),
+            Either::Second(problem) => json!({ "problem": problem_json(&problem, None) }),
+        }
+    });
     let mut heard = Instant::now();
     let mut is_asked = false;
     loop {
         let deadline = heard + SILENCE_MAX * if is_asked { 2 } else { 1 };
-        let stop = async { drop(phases.wait_for(|phase| *phase == Phase::Stopping).await) };
         // Who takes no answers is not heard.
         let hear = async { (talk.turn().await, source.next().await) };
+        // The end is looked at first: a client that never pauses must not put it off.
         let next = either(
-            either(hear, queue.recv()),
-            either(sleep_until(deadline), stop),
-        )
-        .await;
+            last_message.as_mut(),
+            either(either(hear, queue.recv()), sleep_until(deadline)),
+        );
+        let next = match next.await {
+            Either::First(last) => {
+                talk.end();
+                sink.send(Message::text(last.to_string())).await.ok();
+                break;
+            }
+            Either::Second(next) => next,
+        };
         match next {
             Either::First(Either::First((turn, Some(Ok(message))))) => {
                 (heard, is_asked) = (Instant::now(), false);
@@ -211,18 +237,12 @@ async fn converse(desk: &Rc<Desk>, stream: Stream) {
                     break;
                 }
             }
-            Either::Second(Either::First(())) if is_asked => break,
-            Either::Second(Either::First(())) => {
+            Either::Second(()) if is_asked => break,
+            Either::Second(()) => {
                 is_asked = true;
                 if sink.send(Message::Ping(Bytes::new())).await.is_err() {
                     break;
                 }
-            }
-            Either::Second(Either::Second(())) => {
-                sink.send(Message::text(r#"{"done":"stopping"}"#))
-                    .await
-                    .ok();
-                break;
             }
         }
     }
@@ -232,9 +252,10 @@ async fn converse(desk: &Rc<Desk>, stream: Stream) {
 
 impl Talk {
     /// Answers go to `answers`, as text.
-    pub(crate) fn open(desk: &Rc<Desk>, answers: Sender<Bytes>) -> Rc<Self> {
+    pub(crate) fn open(visitor: &Rc<Visitor>, answers: Sender<Bytes>) -> Rc<Self> {
         Rc::new(Self {
-            desk: Rc::clone(desk),
+            desk: Rc::clone(&visitor.desk),
+            visitor: Rc::clone(visitor),
             answers,
             asking: Arc::new(Semaphore::new(QUESTIONS_MAX)),
             running: RefCell::default(),
@@ -308,7 +329,13 @@ impl Talk {
         let (talk, own) = (Rc::clone(&self), Rc::clone(&subscription));
         let task = spawn_local(async move {
             let ended = match (question.subscribe, question.watch) {
-                (Some(subscribe), _) => talk.follow(id, subscribe, &own).await,
+                (Some(subscribe), _) => {
+                    let topic = subscribe.topic.clone();
+                    let following = Box::pin(talk.follow(id, subscribe, &own));
+                    talk.visitor
+                        .while_allowed(Operation::Read, &topic, following)
+                        .await
+                }
                 (None, Some(path)) => talk.watch(id, &path).await,
                 (None, None) => Ok(()),
             };
@@ -366,7 +393,7 @@ impl Talk {
 
     /// Keeps a reader's place, which happens too often to be a change that somebody takes back.
     async fn commit(&self, commit: &Commit) -> Result<String, Problem> {
-        let topic = topics::find(&self.desk, &commit.topic)?;
+        let topic = topics::find(&self.visitor, &commit.topic)?;
         let cursor = records::parse(&commit.cursor)?;
         let is_there = |partition| {
             topic
@@ -385,12 +412,12 @@ impl Talk {
         });
         let places: Vec<_> = places.collect();
         let count = places.len();
-        moving::commit(&commit.group, &*self.desk.cores()?, places).await?;
+        moving::commit(&commit.group, &*self.visitor.cores()?, places).await?;
         Ok(json!({ "committed": count }).to_string())
     }
 
     async fn ask(&self, to: (&Method, &str), body: String) -> Result<String, Problem> {
-        let answer = routes::ask_inside(&self.desk, to, body).await?;
+        let answer = routes::ask_inside(&self.visitor, to, body).await?;
         Ok(String::from_utf8_lossy(&answer.text).into_owned())
     }
 

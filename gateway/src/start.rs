@@ -13,6 +13,8 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 
 use api::Operator;
+use api::access::Policy;
+use api::login::Mechanism;
 use model::limits::http::STOP_TIME_MAX;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
@@ -36,6 +38,12 @@ pub struct GatewayConfig {
     pub listener: TcpListener,
     /// Names besides `localhost` and those of the brokers under which people reach it.
     pub hosts: Vec<String>,
+    /// The certificate of the broker; with it the port also speaks TLS.
+    pub tls: Option<Arc<tls::Acceptor>>,
+    /// Whether logins are required, and who may do everything.
+    pub policy: Policy,
+    /// What Kafka clients may log in with. A broker that takes no passwords there takes none here.
+    pub mechanisms: Vec<Mechanism>,
     /// When a core that is late counts as unfit or stuck.
     pub limits: Limits,
     /// Version of the broker.

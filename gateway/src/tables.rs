@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use api::access::Resource;
 use api::error::GroupError;
 use api::group::GroupState;
 use api::metadata::TopicView;
@@ -36,6 +37,17 @@ pub(crate) struct Group {
     pub(crate) protocol_type: String,
     pub(crate) members: usize,
     pub(crate) commits: Commits,
+    /// Commits of hidden topics were left out.
+    pub(crate) is_filtered: bool,
+}
+
+impl Group {
+    /// The topics that it has commits in.
+    pub(crate) fn topics(&self) -> impl Iterator<Item = &str> {
+        // Commits are in the order of their topics.
+        let topics = self.commits.chunk_by(|one, next| one.0 == next.0);
+        topics.filter_map(|commits| Some(commits.first()?.0.as_str()))
+    }
 }
 
 /// What clients do to a topic, per second.
@@ -57,12 +69,12 @@ struct Seen {
 #[derive(Debug)]
 pub(crate) struct Tables {
     taken: Instant,
-    partitions: BTreeMap<TopicPartition, PartitionRow>,
+    partitions: Rc<BTreeMap<TopicPartition, PartitionRow>>,
     traffic: BTreeMap<TopicId, Traffic>,
     rates: BTreeMap<TopicId, Rates>,
     /// What the next rates are measured from.
     seen: Rc<Seen>,
-    groups: Result<BTreeMap<String, Group>, GroupError>,
+    groups: Result<BTreeMap<String, Rc<Group>>, GroupError>,
 }
 
 /// The newest survey.
@@ -152,12 +164,41 @@ impl Tables {
         };
         Ok(Self {
             taken,
-            partitions,
+            partitions: Rc::new(partitions),
             traffic,
             rates,
             seen,
             groups,
         })
+    }
+
+    /// The same with only the visible groups and their commits in visible topics. Partitions and traffic stay: they are
+    /// found only by the id of a visible topic.
+    pub(crate) fn only(&self, is_visible: impl Fn(Resource<'_>) -> bool) -> Self {
+        let mut groups = self.groups.clone();
+        if let Ok(groups) = &mut groups {
+            groups.retain(|name, _| is_visible(Resource::Group(name)));
+        }
+        for group in groups.iter_mut().flat_map(BTreeMap::values_mut) {
+            if !group
+                .topics()
+                .all(|topic| is_visible(Resource::Topic(topic)))
+            {
+                let group = Rc::make_mut(group);
+                group
+                    .commits
+                    .retain(|(topic, ..)| is_visible(Resource::Topic(topic)));
+                group.is_filtered = true;
+            }
+        }
+        Self {
+            taken: self.taken,
+            partitions: Rc::clone(&self.partitions),
+            traffic: self.traffic.clone(),
+            rates: self.rates.clone(),
+            seen: Rc::clone(&self.seen),
+            groups,
+        }
     }
 
     /// A partition, if its core told of it.
@@ -194,7 +235,7 @@ impl Tables {
     ///
     /// # Errors
     /// A coordinator still reads its log: a list without its groups would be a lie.
-    pub(crate) fn groups(&self) -> Result<&BTreeMap<String, Group>, Problem> {
+    pub(crate) fn groups(&self) -> Result<&BTreeMap<String, Rc<Group>>, Problem> {
         self.groups.as_ref().map_err(|error| Problem::from(*error))
     }
 
@@ -238,7 +279,7 @@ async fn take_partitions(
 async fn take_groups(
     cores: &Cores,
     shard: ShardId,
-    into: &mut BTreeMap<String, Group>,
+    into: &mut BTreeMap<String, Rc<Group>>,
 ) -> Result<Result<(), GroupError>, Problem> {
     let mut after = None;
     loop {
@@ -266,14 +307,17 @@ async fn take_groups(
 }
 
 /// A group with many commits comes in several rows.
-fn add(into: &mut BTreeMap<String, Group>, row: GroupRow) {
-    let group = into.entry(row.group).or_insert(Group {
-        state: row.state,
-        protocol_type: row.protocol_type,
-        members: row.members,
-        commits: Vec::new(),
+fn add(into: &mut BTreeMap<String, Rc<Group>>, row: GroupRow) {
+    let group = into.entry(row.group).or_insert_with(|| {
+        Rc::new(Group {
+            state: row.state,
+            protocol_type: row.protocol_type,
+            members: row.members,
+            commits: Vec::new(),
+            is_filtered: false,
+        })
     });
-    group.commits.extend(row.commits);
+    Rc::make_mut(group).commits.extend(row.commits);
 }
 
 impl Seen {

@@ -9,6 +9,7 @@ pub(crate) mod purge;
 
 use std::collections::BTreeMap;
 
+use api::access::{Operation, Resource};
 use api::metadata::{ConfigResource, CreatedTopic, NewTopic, TopicKey, TopicView};
 use api::problem::{BAD_PARAMETER, UNKNOWN_TOPIC};
 use api::{Problem, Reply, TopicCommand, TopicReply};
@@ -16,13 +17,13 @@ use model::time::words::date_text;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::access::Visitor;
 use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::body::Whole;
 use crate::changes::Undo;
 use crate::configs::{self, Settings};
 use crate::cores::Cores;
-use crate::desk::Desk;
 use crate::list::{Column, List};
 use crate::query::Query;
 use crate::tables::{Rates, Tables};
@@ -64,10 +65,10 @@ pub(crate) fn plan(steps: &[Value]) -> Answer {
 /// A topic of that name.
 ///
 /// # Errors
-/// There is none.
-pub(crate) fn find(desk: &Desk, name: &str) -> Result<TopicView, Problem> {
-    let catalogue = desk.state.catalogue();
-    let found = catalogue.and_then(|all| all.topic(&TopicKey::Name(name.to_owned())));
+/// The visitor may not describe it, whether it exists or not (V3); or there is none.
+pub(crate) fn find(visitor: &Visitor, name: &str) -> Result<TopicView, Problem> {
+    visitor.require(Operation::Describe, Resource::Topic(name))?;
+    let found = visitor.desk.topic(name);
     found.ok_or_else(|| Problem::new(UNKNOWN_TOPIC, format!("there is no topic `{name}`")))
 }
 
@@ -137,13 +138,8 @@ pub(crate) fn time(ms: Option<i64>) -> Option<String> {
 fn readers(tables: &Tables) -> Option<BTreeMap<&str, usize>> {
     let mut readers = BTreeMap::new();
     for group in tables.groups().ok()?.values() {
-        let mut last = None;
-        for (topic, ..) in &group.commits {
-            // Commits are in the order of their topics.
-            if last != Some(topic) {
-                *readers.entry(topic.as_str()).or_insert(0) += 1;
-                last = Some(topic);
-            }
+        for topic in group.topics() {
+            *readers.entry(topic).or_insert(0) += 1;
         }
     }
     Some(readers)
@@ -154,10 +150,10 @@ fn readers(tables: &Tables) -> Option<BTreeMap<&str, usize>> {
 /// # Errors
 /// A parameter is wrong, or the cores do not answer.
 pub(crate) async fn list(ask: Ask) -> Result<Answer, Problem> {
-    let tables = ask.desk.tables().await?;
+    let tables = ask.visitor.tables().await?;
     let readers = readers(&tables);
     let has_internal = flag(&ask.query, "internal")?;
-    let topics = ask.desk.topics().into_iter();
+    let topics = ask.visitor.topics().into_iter();
     let topics = topics.filter(|topic| has_internal || !topic.is_internal);
     let row = |view| Row::of(view, &tables, readers.as_ref());
     let list = List {
@@ -174,11 +170,12 @@ pub(crate) async fn list(ask: Ask) -> Result<Answer, Problem> {
 /// # Errors
 /// There is none, or the cores do not answer.
 pub(crate) async fn describe(ask: Ask) -> Result<Answer, Problem> {
-    let view = find(&ask.desk, ask.name(0))?;
-    let tables = ask.desk.tables().await?;
+    let view = find(&ask.visitor, ask.name(0))?;
+    let tables = ask.visitor.tables().await?;
     let readers = readers(&tables);
-    let row = Row::of(view, &tables, readers.as_ref());
-    Ok(Answer::json(&row.json()))
+    let mut shown = Row::of(view, &tables, readers.as_ref()).json();
+    shown["may"] = json!(ask.visitor.allowed(Resource::Topic(ask.name(0))));
+    Ok(Answer::json(&shown))
 }
 
 /// `GET /v1/topics/{topic}/partitions`.
@@ -186,10 +183,10 @@ pub(crate) async fn describe(ask: Ask) -> Result<Answer, Problem> {
 /// # Errors
 /// There is no such topic, or the cores do not answer.
 pub(crate) async fn partitions(ask: Ask) -> Result<Answer, Problem> {
-    let view = find(&ask.desk, ask.name(0))?;
-    let tables = ask.desk.tables().await?;
+    let view = find(&ask.visitor, ask.name(0))?;
+    let tables = ask.visitor.tables().await?;
     let catalogue = ask.desk.state.catalogue();
-    let shards = ask.desk.cores()?.shards();
+    let shards = ask.visitor.cores()?.shards();
     let key = TopicKey::Id(view.id);
     let one = |partition: &api::metadata::PartitionView| {
         let at = partition.partition;
@@ -218,8 +215,8 @@ pub(crate) async fn partitions(ask: Ask) -> Result<Answer, Problem> {
 /// # Errors
 /// There is no such topic, or the cores do not answer.
 pub(crate) async fn configs(ask: Ask) -> Result<Answer, Problem> {
-    let name = find(&ask.desk, ask.name(0))?.name;
-    let entries = configs::entries(&*ask.desk.cores()?, ConfigResource::Topic(name)).await?;
+    let name = find(&ask.visitor, ask.name(0))?.name;
+    let entries = configs::entries(&*ask.visitor.cores()?, ConfigResource::Topic(name)).await?;
     let items: Vec<Value> = entries.iter().map(configs::entry).collect();
     Ok(Answer::json(
         &json!({ "items": items, "total": items.len() }),
@@ -264,7 +261,7 @@ pub(crate) async fn create(ask: Ask) -> Result<Answer, Problem> {
         topics: vec![topic],
         validate_only: is_dry_run,
     };
-    let created = match ask.desk.cores()?.ask(command).await? {
+    let created = match ask.visitor.cores()?.ask(command).await? {
         Reply::Topic(TopicReply::Created(mut topics)) if !topics.is_empty() => {
             topics.swap_remove(0).1?
         }
@@ -276,7 +273,7 @@ pub(crate) async fn create(ask: Ask) -> Result<Answer, Problem> {
         return Ok(plan(&[step(&what, &Value::Null, &after, "creates it")]));
     }
     let what = format!("created topic {}", wanted.name);
-    ask.desk.changes.note(what, Undo::Never);
+    ask.desk.changes.note(&ask.visitor, what, Undo::Never);
     Ok(Answer::json(&after).with_status(201))
 }
 
@@ -293,9 +290,9 @@ fn as_created(name: &str, created: &CreatedTopic) -> Value {
 /// # Errors
 /// The broker refuses it.
 pub(crate) async fn delete(ask: Ask) -> Result<Answer, Problem> {
-    let view = find(&ask.desk, ask.name(0))?;
+    let view = find(&ask.visitor, ask.name(0))?;
     if is_dry_run(&ask.query)? {
-        let tables = ask.desk.tables().await?;
+        let tables = ask.visitor.tables().await?;
         let readers = readers(&tables);
         let what = format!("topic {}", view.name);
         let row = Row::of(view, &tables, readers.as_ref());
@@ -312,7 +309,7 @@ pub(crate) async fn delete(ask: Ask) -> Result<Answer, Problem> {
     }
     let topics = vec![TopicKey::Id(view.id)];
     match ask
-        .desk
+        .visitor
         .cores()?
         .ask(TopicCommand::Delete { topics })
         .await?
@@ -320,7 +317,7 @@ pub(crate) async fn delete(ask: Ask) -> Result<Answer, Problem> {
         Reply::Topic(TopicReply::Deleted(mut topics)) if !topics.is_empty() => {
             topics.swap_remove(0).result?;
             let what = format!("deleted topic {}", view.name);
-            ask.desk.changes.note(what, Undo::Never);
+            ask.desk.changes.note(&ask.visitor, what, Undo::Never);
             Ok(Answer::empty())
         }
         _ => Err(Ask::no_answer()),
@@ -340,10 +337,10 @@ struct Alteration {
 /// # Errors
 /// The broker refuses it. Nothing is changed then, unless the problem says so.
 pub(crate) async fn alter(ask: Ask) -> Result<Answer, Problem> {
-    let view = find(&ask.desk, ask.name(0))?;
+    let view = find(&ask.visitor, ask.name(0))?;
     let wanted: Alteration = ask.body_as()?;
     let is_dry_run = is_dry_run(&ask.query)?;
-    let cores = ask.desk.cores()?;
+    let cores = ask.visitor.cores()?;
     let resource = ConfigResource::Topic(view.name.clone());
     let partitions = wanted.partitions.map(small);
     // Both are checked before either is done.
@@ -381,7 +378,7 @@ pub(crate) async fn alter(ask: Ask) -> Result<Answer, Problem> {
         Some(_) => Undo::Never,
         None => Undo::Configs { resource, before },
     };
-    let change = ask.desk.changes.note(what, undo);
+    let change = ask.desk.changes.note(&ask.visitor, what, undo);
     Ok(Answer::json(&json!({ "plan": steps, "change": change })))
 }
 

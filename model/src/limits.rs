@@ -125,6 +125,33 @@ pub mod http {
 
     /// Connections at a time. More than a page, a few scrapers and probes need, and few enough to cost no memory.
     pub const CONNECTIONS_MAX: usize = 1_024;
+    /// Connections that have not logged in. The other places stay with those that have.
+    pub const STRANGERS_MAX: usize = CONNECTIONS_MAX / 4;
+    /// Time in which a connection must begin a login. It has as long again to finish it.
+    pub const STRANGER_TIME_MAX: Duration = Duration::from_secs(10);
+    /// Time for a TLS handshake.
+    pub const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
+    /// Bytes that one gRPC call may send ahead of what was read.
+    pub const GRPC_CALL_WINDOW_BYTES: u32 = 16 * 1024;
+    /// The same for a connection: every call's share, and the 64 KiB that HTTP/2 allows before its settings. With less,
+    /// calls that wait for their turn would starve the calls that have it.
+    pub const GRPC_WINDOW_BYTES: u32 = GRPC_STREAMS_MAX * GRPC_CALL_WINDOW_BYTES + 64 * 1024;
+    /// Places that a gRPC connection takes before its login, so that strangers hold at most 68 MiB in such windows.
+    pub const GRPC_STRANGER_PLACES: usize = 4;
+    /// Sessions of the console, about 300 bytes each.
+    pub const SESSIONS_MAX: usize = 4_096;
+    /// Sessions of one user: more browsers than a person has.
+    pub const USER_SESSIONS_MAX: usize = 32;
+    /// How long a session holds: a working day.
+    pub const SESSION_TIME_MAX: Duration = Duration::from_secs(12 * 3_600);
+    /// How often an idle stream looks at its login and rights, so that it ends within a second of their end.
+    pub const REVOCATION_PAUSE: Duration = Duration::from_millis(500);
+    /// Audit events of the HTTP port that wait for a core.
+    pub const AUDIT_EVENTS_MAX: usize = 4_096;
+    /// Bytes of a password that is set over HTTP. It must fit into a header later.
+    pub const PASSWORD_BYTES_MAX: usize = 1_024;
+    /// Records of the audit log that one request looks at.
+    pub const AUDIT_SCAN_MAX: u64 = 50_000;
     /// Bytes of a request's first line and headers together.
     pub const HEAD_BYTES_MAX: usize = 16 * 1024;
     /// Bytes of a request's body.

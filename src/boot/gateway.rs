@@ -13,8 +13,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
+use api::login::CredentialChange;
 use api::operator::{Finding, Protection, ReportForm, Setting};
-use api::{Event, Operator};
+use api::{Event, Operator, Secret};
 use gateway::health::Limits;
 use gateway::{Gateway, GatewayConfig, Guest, Label};
 use rapidmq_perf::scale::{self, Step};
@@ -24,7 +25,7 @@ use shards::ListenError;
 use super::certificates::reload::Reloads;
 use super::listeners::Listener;
 use super::{BootError, ServeConfig, stall_limits};
-use crate::logging;
+use crate::{logging, secrets};
 
 /// What to do if somebody else has the port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,6 +104,16 @@ impl Operator for Process {
         Ok(text.trim_end().to_owned())
     }
 
+    fn credentials(
+        &self,
+        user: &str,
+        password: Option<String>,
+    ) -> io::Result<(Secret, Vec<CredentialChange>)> {
+        let password = password.map_or_else(secrets::password, Ok)?;
+        let changes = secrets::credentials(user, &password)?;
+        Ok((Secret::new(password), changes))
+    }
+
     fn diagnose(&self) -> Vec<Finding> {
         let certificate = self.tls.as_ref().map(|tls| tls.certificate());
         (self.diagnose)(&self.data_dir, certificate.as_ref())
@@ -178,8 +189,8 @@ pub(super) fn start(config: &ServeConfig) -> Result<Option<Gateway>, BootError> 
         Ok(gateway) => {
             let http = gateway.address();
             tracing::info!(%http, "answering HTTP");
-            if !http.ip().to_canonical().is_loopback() {
-                tracing::warn!(%http, "there are no logins yet: whoever reaches this address may read, write and delete everything");
+            if let Some(lack) = lack(config) {
+                tracing::warn!(%http, "{lack}");
             }
             Ok(Some(gateway))
         }
@@ -187,6 +198,26 @@ pub(super) fn start(config: &ServeConfig) -> Result<Option<Gateway>, BootError> 
             tracing::warn!(%address, %error, "no HTTP: the broker serves without health checks and metrics");
             Ok(None)
         }
+    }
+}
+
+/// What is wrong with an HTTP port that other machines reach.
+pub(crate) fn lack(config: &ServeConfig) -> Option<&'static str> {
+    let is_local = config
+        .http
+        .as_ref()?
+        .listen
+        .ip()
+        .to_canonical()
+        .is_loopback();
+    match (is_local, config.broker.access.is_enforced, &config.tls) {
+        (true, ..) | (_, true, Some(_)) => None,
+        (_, true, None) => Some(
+            "there is no TLS: other machines cannot log in over HTTP, and get only health checks",
+        ),
+        (_, false, _) => Some(
+            "there are no logins: every client of the HTTP port may read, write and delete everything",
+        ),
     }
 }
 
@@ -219,6 +250,13 @@ fn told(config: &ServeConfig, http: &HttpConfig, listener: TcpListener) -> Gatew
     GatewayConfig {
         listener,
         hosts: http.hosts.clone(),
+        tls: config.tls.clone(),
+        policy: config.broker.access.clone(),
+        mechanisms: if config.login {
+            config.mechanisms.clone()
+        } else {
+            Vec::new()
+        },
         limits: limits(config),
         version: env!("CARGO_PKG_VERSION"),
         label: http.label.clone(),

@@ -51,9 +51,9 @@ pub(crate) struct Add {
     /// Addresses of its brokers, comma separated.
     #[arg(short = 'b', long, value_name = "HOST:PORT", default_value = KAFKA)]
     bootstrap: String,
-    /// Where it answers HTTP.
-    #[arg(long, value_name = "URL", default_value = HTTP)]
-    http: String,
+    /// Where it answers HTTP; port 9494 of its first broker without it.
+    #[arg(long, value_name = "URL")]
+    http: Option<String>,
     /// Certificate authority of its brokers (PEM): they are spoken to with TLS.
     #[arg(long, value_name = "FILE")]
     authority: Option<PathBuf>,
@@ -260,6 +260,13 @@ impl Chosen {
     }
 }
 
+/// The default must not be this machine: it would be sent the password of the other cluster.
+fn http_of(bootstrap: &str) -> String {
+    let first = bootstrap.split(',').next().unwrap_or_default().trim();
+    let host = first.rsplit_once(':').map_or(first, |(host, _)| host);
+    format!("http://{host}:9494")
+}
+
 /// Contexts are used from other folders than this one.
 fn from_anywhere(path: Option<&Path>) -> Result<Option<PathBuf>, Failure> {
     let named = |path: &Path| {
@@ -282,7 +289,10 @@ pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
         Verb::Add(args) => {
             let context = Context {
                 bootstrap: args.bootstrap.clone(),
-                http: args.http.clone(),
+                http: args
+                    .http
+                    .clone()
+                    .unwrap_or_else(|| http_of(&args.bootstrap)),
                 authority: from_anywhere(args.authority.as_deref())?,
                 user: args.login.clone(),
                 password_file: from_anywhere(args.password_file.as_deref())?,

@@ -1,21 +1,27 @@
 //! Asking a broker over HTTP, for verbs that Kafka's protocol has no words for.
 //!
 //! Owns: addresses, answers as data, problems as failures.
-//! Never: tries again by itself.
+//! Never: tries again by itself; sends a password to another machine without TLS.
 //! Invariants: a problem keeps its code, reason and remedy.
 //! Source: docs/http.md.
 
 use std::io::{BufRead, BufReader};
+use std::net::IpAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use serde_json::Value;
-use ureq::http::Response;
-use ureq::{Agent, Body};
+use ureq::http::{HeaderValue, Response, Uri};
+use ureq::tls::{Certificate, ClientCert, PemItem, PrivateKey, RootCerts, TlsConfig, parse_pem};
+use ureq::{Agent, Body, RequestBuilder};
 
 use super::context::Chosen;
 use super::failure::{Failure, Kind};
 use super::output::Format;
+use super::{Credentials, read};
 
 /// Time for an answer that is no stream.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -26,6 +32,8 @@ pub(crate) struct Asked {
     /// Where the broker answers HTTP; that of the context without it.
     #[arg(long, env = "RAPIDMQ_HTTP", value_name = "URL")]
     http: Option<String>,
+    #[command(flatten)]
+    credentials: Credentials,
     /// Context to use this once.
     #[arg(long, env = "RAPIDMQ_CONTEXT", value_name = "NAME")]
     context: Option<String>,
@@ -40,28 +48,93 @@ pub(crate) struct Http {
     pub(crate) chosen: Chosen,
     address: String,
     agent: Agent,
+    /// Marked as sensitive, so that `Debug` does not show it.
+    authorization: Option<HeaderValue>,
 }
 
 impl Asked {
     /// # Errors
-    /// There is no such context.
+    /// There is no such context, or the credentials cannot be used.
     pub(crate) fn open(&self) -> Result<Http, Failure> {
         let chosen = Chosen::of(self.context.as_deref())?;
-        let address = self
-            .http
-            .clone()
-            .unwrap_or_else(|| chosen.context.http.clone());
-        let address = match address.contains("://") {
-            true => address,
-            false => format!("http://{address}"),
-        };
-        let config = Agent::config_builder().http_status_as_error(false).build();
+        // An address on the command line gets none of a context's credentials.
+        let known = self.http.is_none().then_some(&chosen.context);
+        let access = self.credentials.access(("rapidmq-cli", PATIENCE), known)?;
+        let authority = self
+            .credentials
+            .authority
+            .as_ref()
+            .or(known.and_then(|known| known.authority.as_ref()));
+        let address = self.http.as_ref().unwrap_or(&chosen.context.http);
+        let (scheme, place) = address.split_once("://").unwrap_or(("http", address));
+        let scheme = if authority.is_some() { "https" } else { scheme };
+        let address = format!("{scheme}://{}", place.trim_end_matches('/'));
+        let tls = tls_config(authority, self.credentials.identity.as_ref())?;
+        let mut config = Agent::config_builder()
+            .http_status_as_error(false)
+            .tls_config(tls);
+        if access.login.is_some() && scheme != "https" {
+            require_loopback(&address)?;
+            config = config.proxy(None);
+        }
+        let authorization = access.login.and_then(|login| {
+            let pair = [login.user.as_bytes(), b":", login.password.as_bytes()].concat();
+            let mut value =
+                HeaderValue::try_from(format!("Basic {}", STANDARD.encode(pair))).ok()?;
+            value.set_sensitive(true);
+            Some(value)
+        });
         Ok(Http {
             chosen,
-            address: address.trim_end_matches('/').to_owned(),
-            agent: config.into(),
+            address,
+            agent: config.build().into(),
+            authorization,
         })
     }
+}
+
+fn require_loopback(address: &str) -> Result<(), Failure> {
+    let uri = address.parse::<Uri>().unwrap_or_default();
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    if host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback()) {
+        return Ok(());
+    }
+    Err(Failure::new(
+        Kind::Usage,
+        format!("a password is not sent to {address} without TLS"),
+    )
+    .why("others on the network could read it")
+    .fix(
+        "use https://, with --authority FILE if the system does not trust the broker's certificate",
+    ))
+}
+
+/// Trusts `authority`, or else the authorities of the system.
+fn tls_config(
+    authority: Option<&PathBuf>,
+    identity: Option<&PathBuf>,
+) -> Result<TlsConfig, Failure> {
+    let authority = authority.map(read).transpose()?;
+    let roots = authority.map_or(RootCerts::PlatformVerifier, |pem| certificates(&pem).into());
+    let identity = identity.map(read).transpose()?;
+    let identity = identity.map(|pem| {
+        PrivateKey::from_pem(&pem).map(|key| ClientCert::new_with_certs(&certificates(&pem), key))
+    });
+    let identity = identity
+        .transpose()
+        .map_err(|error| Failure::new(Kind::Usage, "TLS cannot be used").why(error.to_string()))?;
+    let config = TlsConfig::builder().root_certs(roots).client_cert(identity);
+    Ok(config
+        .unversioned_rustls_crypto_provider(tls::provider())
+        .build())
+}
+
+fn certificates(pem: &[u8]) -> Vec<Certificate<'static>> {
+    let found = parse_pem(pem).filter_map(|item| match item {
+        Ok(PemItem::Certificate(certificate)) => Some(certificate),
+        _ => None,
+    });
+    found.collect()
 }
 
 impl Http {
@@ -71,8 +144,7 @@ impl Http {
     /// The broker cannot be reached, or what it refused.
     pub(crate) fn get(&self, path: &str) -> Result<Value, Failure> {
         let request = self
-            .agent
-            .get(self.url(path))
+            .logged_in(self.agent.get(self.url(path)))
             .config()
             .timeout_global(Some(PATIENCE))
             .build();
@@ -85,8 +157,7 @@ impl Http {
     /// As [`Self::get`].
     pub(crate) fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
         let request = self
-            .agent
-            .post(self.url(path))
+            .logged_in(self.agent.post(self.url(path)))
             .config()
             .timeout_global(Some(PATIENCE))
             .build();
@@ -107,8 +178,7 @@ impl Http {
         mut take: impl FnMut(&str, Value) -> Result<bool, Failure>,
     ) -> Result<(), Failure> {
         let request = self
-            .agent
-            .get(self.url(path))
+            .logged_in(self.agent.get(self.url(path)))
             .header("accept", "text/event-stream");
         let answer = request.call().map_err(|error| self.unreachable(&error))?;
         if !answer.status().is_success() {
@@ -131,6 +201,13 @@ impl Http {
         Ok(())
     }
 
+    fn logged_in<B>(&self, request: RequestBuilder<B>) -> RequestBuilder<B> {
+        match &self.authorization {
+            Some(value) => request.header("authorization", value),
+            None => request,
+        }
+    }
+
     fn url(&self, path: &str) -> String {
         format!("{}/{path}", self.address)
     }
@@ -141,7 +218,7 @@ impl Http {
             format!("{} does not answer", self.address),
         )
         .why(error.to_string())
-        .fix("is the broker running? --http URL or a context says where it answers HTTP")
+        .fix("is the broker running? --http URL or a context says where it answers HTTP, and --authority FILE who signed its certificate")
     }
 
     fn read(&self, answer: Result<Response<Body>, ureq::Error>) -> Result<Value, Failure> {

@@ -172,6 +172,8 @@ pub(crate) fn dev(args: &Dev) -> Result<(), Failure> {
             None => &config.data_dir,
         },
         is_temporary: temporary.is_some(),
+        has_https: config.tls.is_some(),
+        http_lack: boot::http_lack(&config),
         password: password.as_deref(),
     };
     if logging::is_on_terminal() {
@@ -235,7 +237,7 @@ fn load(settings: &Settings) -> Result<ServeConfig, Failure> {
 fn serve_config(settings: &Settings) -> Result<ServeConfig, Failure> {
     let listeners = listeners::config(settings)?;
     let bytes = |name| usize::try_from(settings.number(name)).unwrap_or(usize::MAX);
-    Ok(ServeConfig {
+    let config = ServeConfig {
         data_dir: data_dir(settings)?,
         login: listeners.iter().any(|one| one.login.has_sasl()),
         http: http::config(settings)?,
@@ -255,7 +257,9 @@ fn serve_config(settings: &Settings) -> Result<ServeConfig, Failure> {
         request_bytes_max: bytes("network.request-memory"),
         listeners,
         ..encryption::config(settings)?
-    })
+    };
+    http::check(&config, settings)?;
+    Ok(config)
 }
 
 fn broker_config(settings: &Settings, listeners: &[Listener]) -> BrokerConfig {

@@ -22,6 +22,10 @@ pub(super) struct Welcome<'a> {
     pub(super) data: &'a Path,
     /// Whether they go with the process.
     pub(super) is_temporary: bool,
+    /// Whether the HTTP port speaks TLS.
+    pub(super) has_https: bool,
+    /// What is wrong with it, if other machines reach it.
+    pub(super) http_lack: Option<&'static str>,
     /// The file with the first user's password, if clients must log in.
     pub(super) password: Option<&'a Path>,
 }
@@ -32,9 +36,13 @@ impl Welcome<'_> {
             kafka, advertised, ..
         } = serving;
         let http = match serving.http {
+            // On loopback plain HTTP is safe, and spares the warning about a certificate for development.
+            Some(http) if self.has_https && !http.ip().is_loopback() => format!("https://{http}"),
             Some(http) => format!("http://{http}"),
             None => "off".to_owned(),
-        };
+        } + &self
+            .http_lack
+            .map_or_else(String::new, |lack| format!(" (INSECURE: {lack})"));
         let own = own_address(*kafka);
         let at = match own == USUAL {
             true => String::new(),

@@ -296,7 +296,7 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::Switch,
         "false",
         None,
-        "Answer HTTP from other machines although there are no logins: whoever reaches the port may look.",
+        "Answer HTTP from other machines without TLS or without logins. Without logins every client may do everything.",
     ),
     key(
         "http.hosts",

@@ -283,13 +283,13 @@ def test_http_can_be_off_and_is_for_this_machine_unless_somebody_says_otherwise(
         assert broker.http is None and "answering HTTP" not in broker.log()
         broker.stop()
     code, why, fix = refused(tmp_path, *SERVE, "--http-listen", "0.0.0.0:0")
-    assert code == 2 and "there are no logins yet" in why and "--insecure" in fix
+    assert code == 2 and "there are no logins" in why and "--insecure" in fix
     flags = ["--http-listen", "0.0.0.0:0", "--insecure", "--set", "http.hosts=broker.example, other.example"]
     with Broker(tmp_path / "data", flags=flags) as broker:
         local = f"127.0.0.1:{split(broker.http)[1]}"
         assert ask(local, "/", host="other.example")[0] == 200
         assert ask(local, "/", host="evil.example")[0] == 403
-        assert "whoever reaches this address may read" in broker.log()
+        assert "every client of the HTTP port may read" in broker.log()
         broker.stop()
 
 

@@ -50,6 +50,17 @@ impl Catalogue for Image {
         self.knows(principal)
     }
 
+    fn password_edition(&self, user: &str) -> Option<u64> {
+        let user = self.user(user)?;
+        // The keys are hashes over password and salt, so eight bytes of each tell passwords apart.
+        let keys = user
+            .sha256
+            .iter()
+            .chain(&user.sha512)
+            .filter_map(|verifier| verifier.stored_key.first_chunk());
+        Some(keys.fold(0, |edition, key| edition ^ u64::from_be_bytes(*key)))
+    }
+
     fn permits(
         &self,
         policy: &Policy,

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api::Problem;
+use api::access::{Operation, Resource};
 use api::problem::{BAD_BODY, LIMIT_REACHED, NO_SUCH_RULE, SINK_FAILED, STORAGE};
 use model::limits::http::RULES_MAX;
 use model::time::words::{date_text, duration_ms};
@@ -20,9 +21,9 @@ use super::judge::{Alert, Place, replay};
 use super::rules::{self, Rule};
 use super::sinks::{Sink, sentence};
 use super::{Kept, deliver};
+use crate::access::Visitor;
 use crate::answer::Answer;
 use crate::ask::Ask;
-use crate::desk::Desk;
 use crate::list::fits_whole;
 
 fn time(second: i64) -> String {
@@ -31,12 +32,12 @@ fn time(second: i64) -> String {
 
 /// `GET /v1/alerts`: what is wrong now, and what was, the newest first.
 pub(crate) fn list(ask: &Ask) -> Answer {
-    Answer::json(&shown(&ask.desk))
+    Answer::json(&shown(&ask.visitor))
 }
 
 /// The same as data.
-pub(crate) fn shown(desk: &Desk) -> Value {
-    let alerts = &desk.alerts;
+pub(crate) fn shown(visitor: &Visitor) -> Value {
+    let alerts = &visitor.desk.alerts;
     let kept = alerts.kept.borrow();
     let show = |(place, alert): (&Place, &Alert)| {
         let silences = kept.silences.iter();
@@ -59,20 +60,43 @@ pub(crate) fn shown(desk: &Desk) -> Value {
             "silent_until": silences.next().map(|(_, until)| time(*until)),
         })
     };
-    let items: Vec<Value> = alerts.now.borrow().iter().map(show).collect();
+    let items: Vec<Value> = alerts
+        .now
+        .borrow()
+        .iter()
+        .filter(|(place, _)| visitor.sees_series(&place.1))
+        .map(show)
+        .collect();
     let past = alerts.past.borrow();
     let past: Vec<Value> = past
         .iter()
         .rev()
+        .filter(|(place, _)| visitor.sees_series(&place.1))
         .map(|(place, alert)| show((place, alert)))
         .collect();
     json!({ "total": items.len(), "items": items, "past": past })
 }
 
+/// The rules that name no topic or group that is hidden from the visitor.
+fn visible_rules(visitor: &Visitor) -> BTreeMap<String, Rule> {
+    let mut rules = visitor.desk.alerts.rules();
+    if !visitor.may(Operation::Alter, Resource::Cluster) {
+        rules.retain(
+            |_, rule| match rule.series.split('/').collect::<Vec<_>>()[..] {
+                [_, "*", _] => true,
+                // Such a pattern may hold a name anywhere.
+                [kind, ..] if kind.contains(['*', '?']) => false,
+                _ => visitor.sees_series(&rule.series),
+            },
+        );
+    }
+    rules
+}
+
 /// `GET /v1/alert-rules`.
 pub(crate) fn list_rules(ask: &Ask) -> Answer {
     let built_in = rules::built_in();
-    let rules = ask.desk.alerts.rules();
+    let rules = visible_rules(&ask.visitor);
     let items = rules.iter().map(|(name, rule)| {
         let mut shown = json!(rule);
         if let Value::Object(fields) = &mut shown {
@@ -167,7 +191,7 @@ pub(crate) async fn try_rule(ask: Ask) -> Result<Answer, Problem> {
         false => ask.body_as()?,
         true => {
             let name = ask.name(0);
-            let rule = ask.desk.alerts.rules().remove(name);
+            let rule = visible_rules(&ask.visitor).remove(name);
             rule.ok_or_else(|| Problem::new(NO_SUCH_RULE, format!("there is no rule `{name}`")))?
         }
     };
@@ -176,6 +200,7 @@ pub(crate) async fn try_rule(ask: Ask) -> Result<Answer, Problem> {
     let fired = replay(&rule, &ask.desk.history.borrow(), (now - 86_400, now));
     let shown = fired
         .iter()
+        .filter(|(series, _)| ask.visitor.sees_series(series))
         .map(|(series, second)| json!({ "series": series, "time": time(*second) }));
     let shown: Vec<Value> = shown.collect();
     Ok(Answer::json(

@@ -54,7 +54,7 @@ pub(crate) struct Trail {
 
 /// Measures at most [`PLACES_MAX`] places, the first ones; the others stay unknown.
 pub(crate) async fn measure(desk: &Desk, places: &[Place]) -> BTreeMap<Place, Behind> {
-    let Ok(cores) = desk.cores() else {
+    let Ok(cores) = desk.cores_as_broker() else {
         return BTreeMap::new();
     };
     let places = places.get(..PLACES_MAX).unwrap_or(places);

@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::access::{Operation, Resource};
 use api::group::{Commit, GroupView, MemberKey, OffsetToCommit};
 use api::metadata::TopicKey;
 use api::problem::{BAD_BODY, CONTRADICTION, GROUP_HAS_MEMBERS, OUT_OF_RANGE, UNKNOWN_GROUP};
@@ -68,11 +69,16 @@ impl Target {
 /// The group has members, or a place does not exist.
 pub(crate) async fn move_offsets(ask: Ask) -> Result<Answer, Problem> {
     let wanted: Move = ask.body_as()?;
-    let cores = ask.desk.cores()?;
-    let tables = ask.desk.tables_now().await?;
+    let cores = ask.visitor.cores()?;
+    let tables = ask.visitor.tables_now().await?;
     let present = tables.groups()?.get(ask.name(0));
     let committed = present.map_or(&[][..], |group| &group.commits);
     let targets = targets(&ask, &cores, &wanted, committed).await?;
+    // The guard would refuse these partitions alone, and leave the group moved in part.
+    for target in &targets {
+        ask.visitor
+            .require(Operation::Read, Resource::Topic(&target.topic))?;
+    }
     let steps: Vec<Value> = targets.iter().map(Target::json).collect();
     let is_dry_run = is_dry_run(&ask.query)?;
     let members = view(ask.name(0), &cores).await?;
@@ -97,7 +103,10 @@ pub(crate) async fn move_offsets(ask: Ask) -> Result<Answer, Problem> {
     commit(ask.name(0), &cores, after.collect()).await?;
     let group = ask.name(0).to_owned();
     let what = format!("moved the offsets of group {group}");
-    let change = ask.desk.changes.note(what, Undo::Offsets { group, before });
+    let change = ask
+        .desk
+        .changes
+        .note(&ask.visitor, what, Undo::Offsets { group, before });
     Ok(Answer::json(&json!({ "plan": steps, "change": change })))
 }
 
@@ -244,7 +253,7 @@ fn chosen(
     };
     let mut chosen = Vec::new();
     for name in names {
-        let view = topics::find(&ask.desk, name)?;
+        let view = topics::find(&ask.visitor, name)?;
         let partitions = view.partitions.iter();
         chosen.extend(partitions.map(|one| (name.clone(), one.partition)));
     }

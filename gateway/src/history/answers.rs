@@ -60,10 +60,17 @@ pub(crate) fn read(ask: &Ask) -> Result<Answer, Problem> {
     };
     let history = ask.desk.history.borrow();
     if names.is_empty() {
-        let names: Vec<&str> = history.names().collect();
+        let names: Vec<&str> = history
+            .names()
+            .filter(|name| ask.visitor.sees_series(name))
+            .collect();
         return Ok(Answer::json(&json!({ "names": names })));
     }
-    let stretch = history.stretch(&names, (from, to), now);
+    let mut stretch = history.stretch(&names, (from, to), now);
+    for (name, values) in names.iter().zip(&mut stretch.values) {
+        // A hidden series looks like one that does not exist (V3).
+        values.take_if(|_| !ask.visitor.sees_series(name));
+    }
     let columns = names.iter().zip(&stretch.values);
     if is_table {
         let columns: Vec<_> = columns.collect();

@@ -147,7 +147,7 @@ pub(crate) async fn keep(desk: Rc<Desk>) {
             now.note(before, second, &mut history);
             let times = now.appends.since(&before.appends);
             let usual = times.quantile(0.99).filter(|_| times.count() > 0);
-            if let Ok(cores) = desk.cores() {
+            if let Ok(cores) = desk.cores_as_broker() {
                 let clock = (cores.after(Duration::ZERO).as_nanos(), clock::wall_ms());
                 history
                     .waterfalls

@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use api::Problem;
+use api::access::Operation;
 use bytes::Bytes;
 use tokio::sync::mpsc::{self, Sender};
 use tokio::task::spawn_local;
@@ -28,16 +29,22 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Silence after which a comment tells proxies that the stream lives.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
 
-/// Sends records until the client goes or the broker stops.
+/// Sends records until the client goes or loses its right, or the broker stops.
 pub(super) fn follow(ask: Ask, reading: Reading) -> Answer {
     // One event waits while the client takes the one before.
     let (events, sent) = mpsc::channel(1);
     let desk = Rc::clone(&ask.desk);
+    let (visitor, topic) = (Rc::clone(&ask.visitor), ask.name(0).to_owned());
     drop(ask);
     spawn_local(async move {
         let mut phases = desk.state.phases();
         let stop = phases.wait_for(|phase| *phase == Phase::Stopping);
-        let last = match either(send(&desk, reading, &events), stop).await {
+        let sending = visitor.while_allowed(
+            Operation::Read,
+            &topic,
+            Box::pin(send(&desk, reading, &events)),
+        );
+        let last = match either(sending, stop).await {
             Either::First(Ok(())) => return,
             Either::First(Err(problem)) => problem_json(&problem, None).to_string(),
             Either::Second(_) => r#"{"why":"the broker stops"}"#.to_owned(),

@@ -11,6 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::access::{Operation, Resource};
 use api::error::ReadError;
 use api::metadata::{TopicKey, TopicView};
 use api::partition::{Fetch, Fetched, Isolation, Uncommitted};
@@ -27,6 +28,7 @@ use tokio::time::sleep;
 
 use super::following;
 use super::lens::{Found, Lens};
+use crate::access::Visitor;
 use crate::answer::{Answer, EVENTS, JSON, NDJSON};
 use crate::ask::Ask;
 use crate::cores::Cores;
@@ -55,7 +57,7 @@ const LOOK_PAUSE: Duration = Duration::from_secs(1);
 /// Bytes that are opened at once. More, or compressed ones, would keep everybody else waiting.
 const AT_ONCE_BYTES: usize = 32 << 10;
 /// Bytes that the records of a batch may decompress to.
-pub(super) const UNPACKED_BYTES_MAX: usize = 64 << 20;
+pub(crate) const UNPACKED_BYTES_MAX: usize = 64 << 20;
 /// Bytes of records, unpacked, after which other partitions have their turn in the next answer.
 const ANSWER_BYTES: usize = 8 << 20;
 /// Bytes that are fetched of a partition, however many there are.
@@ -81,7 +83,8 @@ struct Part {
 
 /// What is read, and how.
 pub(crate) struct Reading {
-    pub(super) cores: Rc<Cores>,
+    visitor: Rc<Visitor>,
+    cores: Rc<Cores>,
     topic: TopicView,
     cursor: Cursor,
     max: usize,
@@ -165,8 +168,8 @@ impl Page {
 
 impl Reading {
     pub(crate) async fn begin(ask: &Ask) -> Result<Self, Problem> {
-        let topic = topics::find(&ask.desk, ask.name(0))?;
-        let cores = ask.desk.cores()?;
+        let topic = topics::find(&ask.visitor, ask.name(0))?;
+        let cores = ask.visitor.cores()?;
         let max = number(&ask.query, "max")?.unwrap_or(RECORDS);
         Ok(Self {
             cursor: begin(ask, &cores, &topic).await?,
@@ -174,6 +177,7 @@ impl Reading {
             lens: Arc::new(Lens::read(&ask.query)?),
             is_part: ask.query.get("partitions").is_some() || place(ask).is_some_and(is_part),
             turn: ask.turn(),
+            visitor: Rc::clone(&ask.visitor),
             cores,
             topic,
         })
@@ -183,7 +187,7 @@ impl Reading {
     pub(super) async fn next(&mut self, desk: &Desk) -> Result<Page, Problem> {
         // Many may wait, few have records in memory.
         let _turn = desk.readers.acquire().await;
-        self.topic = topics::find(desk, &self.topic.name)?;
+        self.topic = topics::find(&self.visitor, &self.topic.name)?;
         if !self.is_part {
             for added in &self.topic.partitions {
                 self.cursor.entry(added.partition).or_insert(Offset::ZERO);
@@ -191,6 +195,8 @@ impl Reading {
         }
         self.turn = self.turn.wrapping_add(1) % self.cursor.len().max(1);
         let parts = self.gather().await?;
+        // The guard knows nothing of a logout.
+        self.visitor.check()?;
         let mut page = take(&mut self.cursor, parts, self.max);
         if self.is_part {
             page.next.push(PART);
@@ -200,6 +206,9 @@ impl Reading {
 
     /// The same for whoever follows: others at the same place get the same.
     pub(crate) async fn next_shared(&mut self, desk: &Desk) -> Result<Rc<Page>, Problem> {
+        // A shared page never passes the guard under this reader's name.
+        self.visitor
+            .require(Operation::Read, Resource::Topic(&self.topic.name))?;
         let wishes = format!("{} {}", self.max, self.lens.name);
         let question = (self.topic.id.to_string(), write(&self.cursor), wishes);
         if let Some(page) = desk.hub.find(&question) {
@@ -224,11 +233,11 @@ impl Reading {
     /// The same with all others who follow from the same place.
     pub(crate) async fn wait_shared(&self, desk: &Desk, wait: Duration) {
         let place = (self.topic.id.to_string(), write(&self.cursor));
-        let (cores, topic, cursor) = (
-            Rc::clone(&self.cores),
-            self.topic.clone(),
-            self.cursor.clone(),
-        );
+        // The wait belongs to no single reader, and no record comes out of it.
+        let cores = desk
+            .cores_as_broker()
+            .unwrap_or_else(|_| Rc::clone(&self.cores));
+        let (topic, cursor) = (self.topic.clone(), self.cursor.clone());
         let first = || async move {
             // What is wrong is met by whoever reads next, but not at once, and again and again.
             if wait_for_any(&cores, &topic, &cursor, WAIT_MAX)
@@ -367,7 +376,7 @@ pub(super) fn write(cursor: &Cursor) -> String {
     places.join(",")
 }
 
-pub(super) async fn fetch(
+pub(crate) async fn fetch(
     cores: &Cores,
     (topic, partition, offset): (&TopicView, PartitionId, Offset),
     (bytes_max, wait): (u32, Option<Duration>),

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::Problem;
+use api::access::Operation;
 use api::metadata::{TopicKey, TopicView};
 use api::partition::{Fetched, Uncommitted};
 use api::problem::{BUSY, NO_ANSWER, UNKNOWN_PARTITION};
@@ -116,10 +117,15 @@ pub(crate) async fn search(ask: Ask) -> Result<Answer, Problem> {
         return Err(busy());
     }
     let (events, sent) = mpsc::channel(1);
+    let (visitor, topic) = (Rc::clone(&ask.visitor), ask.name(0).to_owned());
     drop(ask);
     spawn_local(async move {
         let end = match turn(&desk) {
-            Ok(_turn) => search.follow(&events).await,
+            Ok(_turn) => {
+                visitor
+                    .while_allowed(Operation::Read, &topic, Box::pin(search.follow(&events)))
+                    .await
+            }
             Err(problem) => Err(problem),
         };
         let last = match end {
@@ -145,8 +151,8 @@ fn turn(desk: &Desk) -> Result<tokio::sync::SemaphorePermit<'_>, Problem> {
 
 impl Search {
     async fn begin(ask: &Ask) -> Result<Self, Problem> {
-        let topic = topics::find(&ask.desk, ask.name(0))?;
-        let cores = ask.desk.cores()?;
+        let topic = topics::find(&ask.visitor, ask.name(0))?;
+        let cores = ask.visitor.cores()?;
         let lens = Lens::read(&ask.query)?;
         let max = number(&ask.query, "max")?.unwrap_or(FOUND);
         let ranges = ranges(ask, &cores, &topic).await?;
@@ -158,7 +164,7 @@ impl Search {
             [(partition, *from), (partition, *to)]
         });
         let places: Vec<lag::Place> = places.collect();
-        let bytes = lag::weigh(&ask.desk, &cores, &places).await;
+        let bytes = lag::weigh(&ask.desk, &*ask.desk.cores_as_broker()?, &places).await;
         let weight = |place: &lag::Place| bytes.get(place).copied().unwrap_or(0);
         let of_bytes = places.chunks(2).map(|ends| match ends {
             [from, to] => weight(from).saturating_sub(weight(to)),

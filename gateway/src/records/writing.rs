@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use api::access::{Operation, Resource};
 use api::metadata::{TopicFilter, TopicKey, TopicView};
 use api::partition::{Acks, Append, Scrutiny};
 use api::problem::{BAD_BODY, BAD_PARAMETER, TOO_LARGE, UNKNOWN_PARTITION};
@@ -105,7 +106,7 @@ type Stored = Result<(PartitionId, u64, i64), Problem>;
 /// # Errors
 /// None of them was stored.
 pub(crate) async fn write(ask: Ask) -> Result<Answer, Problem> {
-    let cores = ask.desk.cores()?;
+    let cores = ask.visitor.cores()?;
     let topic = topic(&ask, &cores).await?;
     let acks = acks(&ask)?;
     let records = records(&ask, &topic)?;
@@ -162,7 +163,7 @@ const LINES_MAX: usize = 1_000;
 /// # Errors
 /// The topic does not exist, or a parameter is wrong. What goes wrong later is told in the answer, which ends with it.
 pub(crate) async fn write_lines(ask: Ask, body: Incoming) -> Result<Answer, Problem> {
-    let cores = ask.desk.cores()?;
+    let cores = ask.visitor.cores()?;
     let topic = topic(&ask, &cores).await?;
     let acks = acks(&ask)?;
     let (answers, sent) = mpsc::channel(ANSWERS_MAX);
@@ -192,7 +193,12 @@ async fn next_results(
     (cores, topic, acks): (&Cores, &TopicView, Acks),
     lines: &mut Lines,
 ) -> Result<Option<Vec<Value>>, Problem> {
-    let texts = lines.next(LINES_MAX).await?;
+    let texts = ask
+        .visitor
+        .while_allowed(Operation::Write, &topic.name, lines.next(LINES_MAX))
+        .await?;
+    ask.visitor
+        .require(Operation::Write, Resource::Topic(&topic.name))?;
     if texts.is_empty() {
         return Ok(None);
     }
@@ -220,7 +226,7 @@ fn show(stored: &Stored) -> Value {
 /// The topic, created with defaults if it is missing and the broker creates topics that clients ask for.
 async fn topic(ask: &Ask, cores: &Cores) -> Result<TopicView, Problem> {
     let name = ask.name(0);
-    let missing = match topics::find(&ask.desk, name) {
+    let missing = match topics::find(&ask.visitor, name) {
         Ok(topic) => return Ok(topic),
         Err(problem) => problem,
     };

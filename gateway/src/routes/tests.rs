@@ -11,7 +11,7 @@ use api::problem::KINDS;
 use serde_json::Value;
 
 use super::ROUTES;
-use crate::openapi;
+use crate::{health, openapi};
 
 /// What only the console needs is not for scripts.
 const OWN: [&str; 2] = ["/openapi.json", "/errors/{}"];
@@ -30,7 +30,7 @@ fn names(parameters: &Value, place: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_document_for_programs_has_every_path_with_its_parameters() {
+fn the_document_for_programs_has_every_path_with_its_parameters_and_rights() {
     let document = openapi::parsed();
     let mut described = BTreeMap::new();
     for (path, methods) in document["paths"].as_object().unwrap() {
@@ -40,16 +40,19 @@ fn the_document_for_programs_has_every_path_with_its_parameters() {
                 pattern = pattern.replace(&format!("{{{name}}}"), "{}");
             }
             let parameters = names(&operation["parameters"], "query");
-            described.insert((pattern, method.to_uppercase()), parameters);
+            let needs = operation["x-needs"].as_str().map(str::to_owned);
+            described.insert((pattern, method.to_uppercase()), (parameters, needs));
         }
     }
     let served = ROUTES.iter().filter(|route| !OWN.contains(&route.path));
     let served = served.map(|route| {
         let parameters = route.parameters.iter().map(|name| (*name).to_owned());
         let key = (route.path.to_owned(), route.method.to_string());
-        (key, parameters.collect())
+        (key, (parameters.collect(), Some(route.needs.to_string())))
     });
-    assert_eq!(described, served.collect::<BTreeMap<_, Vec<String>>>());
+    let probes =
+        health::PROBES.map(|(path, _)| ((path.to_owned(), "GET".to_owned()), (Vec::new(), None)));
+    assert_eq!(described, served.chain(probes).collect());
 }
 
 #[test]
@@ -59,6 +62,7 @@ fn every_path_is_documented_with_its_parameters() {
         let path = route
             .path
             .replacen("{}", "NAME", 1)
+            .replacen("members/{}", "members/USER", 1)
             .replacen("{}", "TOPIC", 1);
         let has_row = |line: &&str| {
             let (_, rest) = line.split_once(&format!("`{path}` | ")).unwrap_or_default();

@@ -72,7 +72,7 @@ impl Talk {
         let wishes = wishes.collect::<Vec<_>>().join("&");
         let address = format!("/v1/topics/{}/records?{wishes}", encode(&wanted.topic));
         let to = (&hyper::Method::GET, address.as_str());
-        let (_, ask) = routes::inside(&self.desk, to, String::new())?;
+        let (_, ask) = routes::inside(&self.visitor, to, String::new())?;
         let mut reading = Reading::begin(&ask).await?;
         let mut is_placed = false;
         loop {

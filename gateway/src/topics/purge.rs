@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use api::audit::AuditResult;
 use api::metadata::{TopicKey, TopicView};
 use api::partition::DeleteRecords;
 use api::problem::{BAD_BODY, BUSY};
@@ -53,11 +54,11 @@ struct Purge {
 /// # Errors
 /// There is no such topic, partition or place.
 pub(crate) async fn purge(ask: Ask) -> Result<Answer, Problem> {
-    let topic = find(&ask.desk, ask.name(0))?;
+    let topic = find(&ask.visitor, ask.name(0))?;
     let wanted: Purge = ask.body_as()?;
     let wait = wait(wanted.after.as_deref())?;
     let is_dry_run = is_dry_run(&ask.query)?;
-    let cores = ask.desk.cores()?;
+    let cores = ask.visitor.cores()?;
     let targets = targets(&cores, &topic, &wanted.before).await?;
     let steps: Vec<Value> = targets
         .iter()
@@ -74,17 +75,33 @@ pub(crate) async fn purge(ask: Ask) -> Result<Answer, Problem> {
     let changes = &ask.desk.changes;
     if wait.is_zero() {
         remove(&cores, &topic, &targets).await?;
-        let change = changes.note(format!("purged topic {}", topic.name), Undo::Never);
+        let change = changes.note(
+            &ask.visitor,
+            format!("purged topic {}", topic.name),
+            Undo::Never,
+        );
         return Ok(Answer::json(&json!({ "plan": steps, "change": change })));
     }
     if !changes.has_room() {
         return Err(Problem::new(BUSY, "as many changes wait as may"));
     }
+    ask.visitor.note(
+        "SCHEDULE_PURGE",
+        AuditResult::Allowed,
+        format!("topic:{}", topic.name),
+    );
     let number = changes.next();
     let what = format!("purge of topic {}", topic.name);
-    let desk = Rc::clone(&ask.desk);
+    let (desk, visitor) = (Rc::clone(&ask.desk), Rc::clone(&ask.visitor));
     let waiting = spawn_local(async move {
         sleep(wait).await;
+        if visitor.is_withdrawn() {
+            desk.changes.call_off(number);
+            return tracing::warn!(
+                topic = topic.name,
+                "a purge is called off: the credential that scheduled it was withdrawn"
+            );
+        }
         // Nobody could tell a stop from here on apart from one before.
         desk.changes.finish(number);
         if let Err(problem) = remove(&cores, &topic, &targets).await {
@@ -93,7 +110,7 @@ pub(crate) async fn purge(ask: Ask) -> Result<Answer, Problem> {
         desk.forget_tables();
     });
     let undo = Undo::Wait(waiting.abort_handle());
-    let change = changes.note_until(what, undo, wait);
+    let change = changes.note_until(&ask.visitor, what, undo, wait);
     let answer = Answer::json(&json!({ "plan": steps, "change": change }));
     Ok(answer.with_status(202))
 }

@@ -1,8 +1,8 @@
 //! Settings of the HTTP port.
 //!
-//! Owns: where it may be open while there are no logins.
+//! Owns: where it may be open without TLS and logins.
 //! Never: opens it.
-//! Invariants: other machines reach it only if somebody said so.
+//! Invariants: other machines reach it only with TLS and logins, or with `--insecure`.
 //! Source: gateway.md section 3.
 
 use std::path::PathBuf;
@@ -10,28 +10,20 @@ use std::path::PathBuf;
 use gateway::Label;
 
 use super::{Failure, Kind, Origin, ServeConfig, Settings, endpoint, resolve};
-use crate::boot::{HttpConfig, IfTaken};
+use crate::boot::{HttpConfig, IfTaken, http_lack};
 use crate::cli::doctor;
 use crate::config::is_off;
 
 /// Where HTTP is answered; `None` if nowhere.
 ///
 /// # Errors
-/// The address does not resolve, or other machines would reach it without anybody having said so.
+/// The address does not resolve.
 pub(super) fn config(settings: &Settings) -> Result<Option<HttpConfig>, Failure> {
     if is_off(settings.text("http-listen")) {
         return Ok(None);
     }
     let named = endpoint(settings, "http-listen")?;
     let listen = resolve(&named)?;
-    if !listen.ip().to_canonical().is_loopback() && !settings.is_on("http-insecure") {
-        let what = format!("other machines would reach the HTTP port {named}");
-        return Err(Failure::new(Kind::Usage, what)
-            .why(
-                "there are no logins yet: whoever reaches it may read, write and delete everything",
-            )
-            .fix("leave it on 127.0.0.1, or say --insecure if only those reach it who may look"));
-    }
     let hosts = settings.text("http.hosts").split(',').map(str::trim);
     Ok(Some(HttpConfig {
         listen,
@@ -51,6 +43,23 @@ pub(super) fn config(settings: &Settings) -> Result<Option<HttpConfig>, Failure>
         diagnose: doctor::findings,
         settings: settings.shown(),
     }))
+}
+
+/// Refuses an HTTP port that other machines would reach unprotected.
+///
+/// # Errors
+/// TLS or logins are missing, and the operator did not allow that.
+pub(super) fn check(config: &ServeConfig, settings: &Settings) -> Result<(), Failure> {
+    let Some(lack) = http_lack(config).filter(|_| !settings.is_on("http-insecure")) else {
+        return Ok(());
+    };
+    let what = format!(
+        "other machines would reach the HTTP port {}",
+        settings.text("http-listen")
+    );
+    Err(Failure::new(Kind::Usage, what)
+        .why(lack)
+        .fix("add --tls-certificate FILE and --login; or leave it on 127.0.0.1; or say --insecure on a trusted network"))
 }
 
 /// Whoever tries a second broker need not know of this port.

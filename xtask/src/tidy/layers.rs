@@ -23,7 +23,7 @@ const ARROWS: &[(&str, &str, &[&str])] = &[
         &["broker", "raft-host", "storage", "api", "model"],
     ),
     ("tls", "tls", &["api", "model"]),
-    ("gateway", "gateway", &["api", "model"]),
+    ("gateway", "gateway", &["api", "crypto", "model", "tls"]),
     (
         "sim",
         "sim",
@@ -45,6 +45,7 @@ const QUARANTINED: &[(&str, &[&str])] = &[
     ("glommio", &["control"]),
     ("raft", &["raft-host"]),
     ("tokio", &["gateway"]),
+    ("tokio-rustls", &["gateway"]),
     ("hyper", &["gateway"]),
     ("rcgen", &["tls"]),
     ("aws-lc-rs", &["crypto", "rapidmq-perf"]),

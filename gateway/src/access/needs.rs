@@ -1,0 +1,93 @@
+//! The rights that a route requires.
+//!
+//! Owns: [`Needs`], and its text in the OpenAPI document.
+//! Never: looks whether a resource exists (V3).
+//! Invariants: needs are judged before the query and the body of a request are read.
+//! Source: security.md section 6.3.
+
+use api::Problem;
+use api::access::{Operation, Resource};
+use api::audit::AUDIT_TOPIC;
+
+use super::Visitor;
+
+/// The resource of a right.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum On {
+    Cluster,
+    /// The topic that is the last name in the path.
+    Topic,
+    /// The group that is the first name in the path.
+    Group,
+    /// The topic of the audit log.
+    Audit,
+}
+
+/// What a request must bring.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Needs {
+    /// Any login. The answer is filtered, or the guard judges the commands behind it.
+    Login,
+    /// This right.
+    Right(Operation, On),
+    /// One of two. A refusal names the first.
+    Either(&'static Self, &'static Self),
+    /// Both.
+    Both(&'static Self, &'static Self),
+}
+
+impl On {
+    fn resource(self, names: &[String]) -> Resource<'_> {
+        match self {
+            Self::Cluster => Resource::Cluster,
+            Self::Topic => Resource::Topic(names.last().map_or("", String::as_str)),
+            Self::Group => Resource::Group(names.first().map_or("", String::as_str)),
+            Self::Audit => Resource::Topic(AUDIT_TOPIC),
+        }
+    }
+}
+
+impl Needs {
+    /// Judges a request with these names in its path.
+    ///
+    /// # Errors
+    /// The login has ended, or a right is missing.
+    pub(crate) fn judge(self, visitor: &Visitor, names: &[String]) -> Result<(), Problem> {
+        visitor.check()?;
+        match self.missing(visitor, names) {
+            None => Ok(()),
+            Some((operation, on)) => Err(visitor.deny(operation, on.resource(names))),
+        }
+    }
+
+    fn missing(self, visitor: &Visitor, names: &[String]) -> Option<(Operation, On)> {
+        let missing = |needs: &Self| needs.missing(visitor, names);
+        match self {
+            Self::Login => None,
+            Self::Right(operation, on) => {
+                (!visitor.may(operation, on.resource(names))).then_some((operation, on))
+            }
+            Self::Either(first, second) => missing(second).and(missing(first)),
+            Self::Both(first, second) => missing(first).or(missing(second)),
+        }
+    }
+}
+
+impl std::fmt::Display for Needs {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Login => f.write_str("login"),
+            Self::Right(operation, on) => {
+                let on = match on {
+                    On::Cluster => "cluster",
+                    On::Topic => "topic",
+                    On::Group => "group",
+                    On::Audit => AUDIT_TOPIC,
+                };
+                write!(f, "{operation} {on}")
+            }
+            Self::Either(first, second) => write!(f, "{first} or {second}"),
+            Self::Both(first, second) => write!(f, "{first} and {second}"),
+        }
+    }
+}
