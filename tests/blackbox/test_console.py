@@ -1,5 +1,6 @@
 """The console in a real browser: every page, what people do there, and what must never happen."""
 
+import contextlib
 import json
 import os
 import pathlib
@@ -108,19 +109,25 @@ def chromium():
         browser.close()
 
 
-@pytest.fixture
-def tab(chromium, broker):
+@contextlib.contextmanager
+def watched_page(chromium, url, expected=None):
     """A page that reports whatever it should not do."""
-    context = chromium.new_context(viewport={"width": 1360, "height": 850}, base_url=f"http://{broker.http}")
+    context = chromium.new_context(viewport={"width": 1360, "height": 850}, base_url=url, ignore_https_errors=True)
     page = context.new_page()
     page.wrong = []
     page.on("pageerror", lambda error: page.wrong.append(f"error: {error}"))
     page.on("console", lambda line: page.wrong.append(line.text) if line.type == "error" else None)
     page.on("dialog", lambda dialog: page.wrong.append(f"dialog: {dialog.message}") or dialog.dismiss())
-    page.on("request", lambda request: page.wrong.append(request.url) if broker.http not in request.url else None)
+    page.on("request", lambda request: page.wrong.append(request.url) if url not in request.url else None)
     yield page
     context.close()
-    assert not page.wrong
+    assert not [line for line in page.wrong if not expected or expected not in line]
+
+
+@pytest.fixture
+def tab(chromium, broker):
+    with watched_page(chromium, f"http://{broker.http}") as page:
+        yield page
 
 
 def settle(page):
@@ -135,6 +142,11 @@ def test_a_page_opens_by_its_address_and_anybody_can_use_it(tab, port, name, req
         request.getfixturevalue("measured")
     tab.goto(PAGES[name])
     settle(tab)
+    check_accessible(tab, name)
+
+
+def check_accessible(tab, name=None):
+    """Runs axe in both themes, and takes a picture if it has a name."""
     # As the developer tools do: the page itself would let no script in.
     tab.evaluate((ROOT / "console/node_modules/axe-core/axe.min.js").read_text())
     for theme in ("light", "dark"):
@@ -142,7 +154,7 @@ def test_a_page_opens_by_its_address_and_anybody_can_use_it(tab, port, name, req
         found = tab.evaluate("axe.run(document, {runOnly: ['wcag2a', 'wcag2aa', 'wcag21aa', 'wcag22aa', 'best-practice']})")
         said = [f"{one['id']}: {one['nodes'][0]['html'][:200]} {one['nodes'][0]['failureSummary'][:300]}" for one in found["violations"]]
         assert not said, f"{theme}:\n" + "\n".join(said)
-        if theme == "light" or name in ("overview", "latency"):
+        if name and theme == "light" or name in ("overview", "latency"):
             picture(tab, f"{name}-{theme}")
 
 

@@ -53,6 +53,13 @@ def test_records_are_the_same_bytes_through_every_door(port, made, client):
     assert not client.Fetch(messages.FetchRequest(topic="doors", cursor=read.next)).records
 
 
+def test_more_large_writes_than_there_are_turns_do_not_block_each_other(made, client):
+    request = made[0].ProduceRequest(topic="burst", records=[made[0].Record(value=b"x" * 200_000)])
+    client.Produce(request)
+    calls = [client.Produce.future(request, timeout=60) for _ in range(48)]
+    assert {call.code() for call in calls} == {grpc.StatusCode.OK}
+
+
 def test_an_error_has_its_code_and_remedy(made, client):
     with pytest.raises(grpc.RpcError) as refused:
         client.Fetch(made[0].FetchRequest(topic="nothing"))

@@ -19,9 +19,12 @@ class Http:
     def __init__(self, address):
         self.address = address
 
+    def connect(self):
+        return http.client.HTTPConnection(self.address, timeout=60)
+
     def ask(self, method, path, body=None, headers=None):
         """Status and answer."""
-        connection = http.client.HTTPConnection(self.address, timeout=60)
+        connection = self.connect()
         try:
             data = json.dumps(body) if isinstance(body, (dict, list)) else body
             connection.request(method, path, data, headers or {})
