@@ -1,8 +1,8 @@
 """What TLS and logins cost (F1 to F4, F7, F8 of docs/performance.md): .venv/bin/python perf/tls.py [f1 f2 ...]
 
 Needs `cargo build --release -p rapidmq -p rapidmq-perf`, `scripts/setup`, two CPUs, and `perf/peers/kafka/fetch` for F2. Brokers run on
-CPU 0 and clients on CPU 1. Sides are measured in turn; a line gives the median and the range. F1 and F2 keep up to 8 GB in /dev/shm, so
-that the disk does not hide the cipher.
+CPU 0 and clients on CPU 1. Sides are measured in turn; a line gives the median and the range. Most figures keep their data (up to 8 GB)
+in /dev/shm, so that the disk does not hide the cost.
 """
 
 import asyncio
@@ -140,7 +140,7 @@ def f3():
 
 
 def neighbour(broker, seconds):
-    """p99 of 1,000 durable requests per second."""
+    """p99 of 1,000 requests per second."""
     load = ["produce", "-t", "neighbour", "--rate", 1000, "--depth", 64, "-d", f"{seconds}s", "--warmup", "300ms"]
     return bench(broker.admin, *load)["response"]["p99-us"]
 
@@ -150,6 +150,13 @@ def beside(disturb, measure):
     with ThreadPoolExecutor(initializer=os.nice, initargs=[15]) as pool:
         disturbed = pool.submit(disturb)
         return measure(), disturbed.result()
+
+
+def client_context():
+    context = ssl.create_default_context(cafile=TRUST[1])
+    # With P-384, OpenSSL makes only a few hundred connections per second.
+    context.set_ecdh_curve("prime256v1")
+    return context
 
 
 salted = functools.cache(functools.partial(hashlib.pbkdf2_hmac, "sha256"))
@@ -176,7 +183,7 @@ async def log_in(address, context, password, delay):
 
 async def storm(broker):
     """Seconds until 1,000 connections that begin within one second are all logged in."""
-    context, password = ssl.create_default_context(cafile=TRUST[1]), broker.secret.read_bytes().strip()
+    context, password = client_context(), broker.secret.read_bytes().strip()
     await asyncio.sleep(0.3)
     began = time.monotonic()
     writers = await asyncio.gather(*(log_in(broker.address, context, password, n / 1000) for n in range(1000)))
@@ -189,7 +196,7 @@ async def storm(broker):
 
 
 def f4():
-    with rapidmq(DISK, *TLS, "--login") as broker:
+    with rapidmq(MEMORY, *TLS, "--login") as broker:
         measure = functools.partial(neighbour, broker, 1)
         rounds = [(measure(), *beside(lambda: asyncio.run(storm(broker)), measure)) for _ in range(ROUNDS)]
     compare("F4", "neighbour's p99", ("in a storm", "alone"), [(during, alone) for alone, during, _ in rounds], "us")
@@ -198,7 +205,7 @@ def f4():
 
 def f7():
     quota = 1_000_000
-    with rapidmq(DISK, *TLS, "--login") as broker:
+    with rapidmq(MEMORY, *TLS, "--login") as broker:
         run("user", "create", "greedy", "--new-password-file", broker.secret, *broker.admin)
         run("role", "grant", "admin", "--to", "greedy", *broker.admin)
         run("quota", "set", "--user", "greedy", f"producer_byte_rate={quota}", *broker.admin)
@@ -211,7 +218,7 @@ def f7():
 
 
 def f8():
-    count, context = 10_000, ssl.create_default_context(cafile=TRUST[1])
+    count, context = 10_000, client_context()
 
     def each(*flags):
         with rapidmq(DISK, *flags) as broker, contextlib.ExitStack() as stack:
