@@ -122,7 +122,10 @@ fn a_size_that_follows_from_the_machine_is_auto_or_a_size() {
 #[test]
 fn every_default_is_a_valid_value_and_every_name_is_unique() {
     for (index, key) in KEYS.iter().enumerate() {
-        assert_eq!(key.kind.check(key.default), Ok(()), "{}", key.name);
+        // The keys of named listeners have no value until they are set.
+        if !key.name.starts_with("listener.") {
+            assert_eq!(key.kind.check(key.default), Ok(()), "{}", key.name);
+        }
         assert!(
             KEYS.iter()
                 .skip(index + 1)

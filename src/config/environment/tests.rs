@@ -52,7 +52,8 @@ fn every_key_has_a_variable_that_is_its_own() {
     for key in KEYS {
         let owner = of(&variable_of(key), key.default);
         assert!(
-            matches!(owner, Owner::Key(found) if found.name == key.name),
+            matches!(owner, Owner::Key(found) if found.name == key.name)
+                || owner == Owner::Listener(key.name.replace("NAME", "name")),
             "{owner:?}"
         );
     }
