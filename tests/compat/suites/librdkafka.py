@@ -62,10 +62,15 @@ def run_once(bench, tests, *flags, **switches):
 def run(bench, tests, left_out, **switches):
     """Runs those that need a broker, then those that want to create every topic themselves; what each did."""
     begin = functools.partial(run_once, bench, tests, **switches)
-    # Some failures end the program. It is started again until no test is left.
-    results = {}
-    while (done := begin(TESTS_SKIP=",".join([*left_out, ADMIN, *(test[:4] for test in results)]))).keys() - results.keys():
-        results |= done
+
+    def finish(*flags):
+        """Some failures end the program. It is started again until no number is left."""
+        ran = {}
+        while (done := begin(*flags, TESTS_SKIP=",".join([*left_out, ADMIN, *(test[:4] for test in ran)]))).keys() - ran.keys():
+            ran |= done
+        return ran
+
+    results = finish()
     # An older version lacks some parts, and would pass them without doing anything.
     source = (tests / "0081-admin.c").read_text()
     for part in (part for part in ADMIN_PARTS if re.search(rf"do_test_\w*{part}", source)):
@@ -74,4 +79,4 @@ def run(bench, tests, left_out, **switches):
     bench.broker.kill()
     bench.flags += ["--set", "topic.auto-create=false"]
     bench.start()
-    return results | begin("-s", "noautocreate")
+    return results | finish("-s", "noautocreate")
