@@ -138,6 +138,10 @@ fn a_core_shows_each_of_its_metrics() {
         .record(Duration::from_millis(1));
     core.door
         .count_wait((0, "producer_byte_rate"), Duration::from_millis(1));
+    let shard = &core.shard;
+    for logins in [&shard.logins, &shard.logins_failed, &shard.logins_throttled] {
+        logins.cell(0, "PLAIN").unwrap().add(1);
+    }
     core.shard.appended.add(7);
     let mut seen = BTreeSet::new();
     core.visit(&mut |metric, _, value| {
