@@ -286,7 +286,7 @@ impl Session for KafkaSession {
         {
             guard.enter(now, self.context.connection, principal);
         }
-        while self.reading == Reading::Open && !self.is_full() {
+        while !received.is_empty() && self.reading == Reading::Open && !self.is_full() {
             let outcome = match frame::length(received, self.config.frame_bytes_max) {
                 Ok(Some(total)) if received.len() >= total => {
                     if self.has_login && frame::is_sasl(received) {

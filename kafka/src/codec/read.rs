@@ -178,6 +178,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The bytes of a text in the present regime; `None` if it is null.
+    #[inline(always)]
     pub(crate) fn nullable_text_bytes(&mut self) -> Result<Option<&'a [u8]>, WireError> {
         let at = self.place();
         let range = if self.is_flexible {
