@@ -12,7 +12,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use api::access::Resource;
-use api::group::GroupView;
+use api::group::{GroupState, GroupView};
 use api::metadata::TopicView;
 use api::problem::{UNKNOWN_GROUP, UNKNOWN_TOPIC};
 use api::{GroupCommand, GroupReply, Problem, Reply};
@@ -293,9 +293,14 @@ async fn view(group: &str, cores: &Cores) -> Result<GroupView, Problem> {
 /// # Errors
 /// There is none, or its coordinator still reads its log.
 pub(crate) async fn describe(ask: Ask) -> Result<Answer, Problem> {
-    let tables = ask.visitor.tables().await?;
-    let group = known(&tables, ask.name(0))?;
-    let view = view(ask.name(0), &*ask.visitor.cores()?).await?;
+    let mut tables = ask.visitor.tables().await?;
+    let view = view(ask.name(0), &*ask.visitor.cores()?).await;
+    let exists = matches!(&view, Ok(view) if view.state != GroupState::Dead);
+    if exists && known(&tables, ask.name(0)).is_err() {
+        // The group is younger than the survey.
+        tables = ask.visitor.tables_now().await?;
+    }
+    let (group, view) = (known(&tables, ask.name(0))?, view?);
     let members = view.members.iter().map(|member| {
         json!({
             "member": member.member,

@@ -78,6 +78,8 @@ def test_a_stream_subscribes_writes_and_commits(port, made, client):
     page = next(answers)
     assert (page.id, len(page.records.records)) == (2, 3)
     commit = messages.Commit(group="by-grpc", topic="stream", cursor=page.records.next)
+    # The survey that this leaves behind must not hide the new group.
+    assert port.problem("GET", "/v1/groups/by-grpc") == "RMQ-4002"
     questions.put(messages.StreamRequest(id=3, commit=commit))
     assert next(answers).committed
     assert committed(port, "by-grpc") == {("stream", 0): 3}
