@@ -84,13 +84,6 @@ def test_a_super_user_gets_back_in_when_no_admin_is_left(secured):
     assert " may not " in secured.admin("acl", "why", "anna", "read", "topic:__audit")
 
 
-def test_a_deleted_user_loses_open_connections(secured):
-    client = AdminClient(secured.create_user("anna"))
-    client.list_topics(timeout=30)
-    secured.admin("user", "delete", "anna")
-    wait_until("the connection is closed", lambda: "was removed" in secured.log())
-
-
 def test_a_user_at_a_limit_learns_which_one(secured):
     settings = secured.create_user("anna")
     secured.admin("acl", "allow", "anna", "all", "topic:anna*")

@@ -252,3 +252,11 @@ def test_not_even_an_admin_commits_the_transaction_of_another_producer(p):
     marker = request("WriteTxnMarkers", p.there)["markers"][0] | {"transaction_result": True}
     assert codes(p.admin.ask("WriteTxnMarkers", markers=[marker])) == {31}
     assert codes(p.admin.ask("Produce", **request("Produce", p.there) | {"transactional_id": None})) == {53}
+
+
+def test_a_deleted_user_loses_an_idle_connection(p):
+    name, connection = p.name("deleted"), p.connect()
+    p.admin.ask("AlterUserScramCredentials", upsertions=[SECRET | {"name": name}])
+    assert log_in(connection, name)["auth_bytes"]
+    assert codes(p.admin.ask("AlterUserScramCredentials", deletions=[{"name": name, "mechanism": 1}])) == {0}
+    assert connection.read() is None
