@@ -139,6 +139,10 @@ impl FsDisk {
                 None => resolve(&self.root, path).and_then(File::open),
             };
             let file = file.map_err(|error| io_error_of(&error))?;
+            if self.throttle.is_some() {
+                // The cores' writes would wait in the device behind what the kernel reads ahead.
+                advise(&file, path, (0, None), Advice::Random);
+            }
             *open = Some((path.to_owned(), file));
         }
         let Some((_, file)) = open.as_ref() else {

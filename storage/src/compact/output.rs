@@ -25,7 +25,7 @@ use crate::store::LogId;
 /// Bytes of batches in one group, unless a single batch is larger.
 const GROUP_BYTES: usize = 128 << 10;
 /// Bytes written at once: each piece is made durable, so that the device has little to do at a time.
-const WRITE_BYTES: usize = 4 << 20;
+const WRITE_BYTES: usize = 1 << 20;
 /// Offsets that one empty batch stands for at most.
 const RUN_MAX: u64 = 1 << 30;
 
