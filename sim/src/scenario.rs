@@ -45,6 +45,8 @@ pub struct Scenario {
     pub transactors: u32,
     /// Members of a consumer group, and as many of a streams group.
     pub members: u32,
+    /// Whether a client writes keys and tombstones to a compacted topic.
+    pub has_table: bool,
     /// Crashes.
     pub crashes: u32,
     /// Mean virtual time between crashes.
@@ -96,6 +98,7 @@ impl Scenario {
             groups: 3,
             transactors: 2,
             members: 0,
+            has_table: true,
             crashes: 4,
             between: Duration::from_millis(30),
             disk: Honesty::Honest,
@@ -111,7 +114,10 @@ impl Scenario {
         let mut world = World::new(self.seed, self.cores);
         let partitions = create_topic(&mut world, TOPIC, &[]);
         create_topic(&mut world, TRADES, &[]);
-        create_topic(&mut world, PRICES, &COMPACTED);
+        let table = self.has_table.then(|| {
+            create_topic(&mut world, PRICES, &COMPACTED);
+            Table::new(PRICES)
+        });
         if let Some(rate) = self.rate {
             world.limit(rate);
         }
@@ -120,7 +126,7 @@ impl Scenario {
         }
         let names = 0..self.producers;
         let mut clients = Clients {
-            table: Table::new(PRICES),
+            table,
             teams: [Protocol::Consumer, Protocol::Streams]
                 .map(|protocol| Team::new(protocol, self.members, (TOPIC, partitions))),
             producers: names
@@ -150,11 +156,7 @@ impl Scenario {
         self.judge(&mut world, partitions, &clients.producers)?;
         self.judge_commits(&mut world, &mut clients.committers)?;
         self.judge_transactions(&mut world, partitions, &mut clients.transactors)?;
-        let prices = self.read(&mut world, Reader::new(PRICES, 0, Wanted::All))?;
-        let removed = clients
-            .table
-            .judge(&prices)
-            .map_err(|what| self.failed(&what))?;
+        let removed = self.judge_table(&mut world, clients.table.as_ref())?;
         Ok(Outcome {
             removed,
             reassignments: clients.teams.iter().map(Team::reassignments).sum(),
@@ -196,6 +198,13 @@ impl Scenario {
                 .map_err(|what| self.failed(&what))?;
         }
         Ok(())
+    }
+
+    /// Returns how many records compaction removed.
+    fn judge_table(&self, world: &mut World, table: Option<&Table>) -> Result<u64, String> {
+        let Some(table) = table else { return Ok(0) };
+        let prices = self.read(world, Reader::new(PRICES, 0, Wanted::All))?;
+        table.judge(&prices).map_err(|what| self.failed(&what))
     }
 
     fn read(&self, world: &mut World, mut reader: Reader) -> Result<Reader, String> {
@@ -269,7 +278,7 @@ struct Clients {
     producers: Vec<Producer>,
     committers: Vec<Committer>,
     transactors: Vec<Transactor>,
-    table: Table,
+    table: Option<Table>,
     teams: [Team; 2],
 }
 
@@ -281,7 +290,9 @@ impl Clients {
         self.transactors
             .iter_mut()
             .for_each(|transactor| transactor.work(world, writes));
-        self.table.work(world, writes);
+        if let Some(table) = &mut self.table {
+            table.work(world, writes);
+        }
         for team in &mut self.teams {
             team.work(world, writes);
         }
@@ -295,7 +306,7 @@ impl Clients {
     fn are_idle(&self) -> bool {
         self.producers.iter().all(Producer::is_idle)
             && self.transactors.iter().all(Transactor::is_idle)
-            && self.table.is_idle()
+            && self.table.as_ref().is_none_or(Table::is_idle)
             && self.teams.iter().all(Team::is_settled)
     }
 

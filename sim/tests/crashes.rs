@@ -96,8 +96,9 @@ fn clients_that_wait_for_their_quota_write_less_and_lose_nothing() {
         crashes: 1,
         between: Duration::from_millis(150),
         rate,
-        // One record in forty takes up to 20 s of this quota, so the count below depends on the seed.
-        ..Scenario::new(0)
+        // Its records would use the quota and not be counted below.
+        has_table: false,
+        ..Scenario::new(0x90_07a5)
     };
     let run = |scenario: Scenario| scenario.run().unwrap_or_else(|failure| panic!("{failure}"));
     let free = run(limited(None));

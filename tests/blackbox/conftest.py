@@ -4,15 +4,11 @@ import pathlib
 import sys
 
 import pytest
-from playwright.sync_api import expect
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent))
 
 from broker import Broker  # noqa: E402
 from dataset import load_flights  # noqa: E402
-
-# The default of five seconds is a limit on speed, which a debug build misses on a busy machine.
-expect.set_options(timeout=30_000)
 
 
 @pytest.fixture
