@@ -260,3 +260,19 @@ def test_a_deleted_user_loses_an_idle_connection(p):
     assert log_in(connection, name)["auth_bytes"]
     assert codes(p.admin.ask("AlterUserScramCredentials", deletions=[{"name": name, "mechanism": 1}])) == {0}
     assert connection.read() is None
+
+
+def test_a_request_that_would_change_too_many_entries_changes_none(p):
+    user = f"User:{p.name('many')}"
+    own = ANY_ACL | {"principal_filter": user}
+    many = [entry(user, ("READ", "topic"), f"t{number}") for number in range(10_001)]
+
+    def is_refused(response):
+        return 0 not in codes(response) and "at most 10000" in every(response, "error_message")[0]
+
+    assert is_refused(p.admin.ask("CreateAcls", creations=many))
+    assert p.admin.ask("DescribeAcls", **own)["resources"] == []
+    assert codes(p.admin.ask("CreateAcls", creations=many[:101])) == {0}
+    # Each filter repeats its matches in the response, so each counts.
+    assert is_refused(p.admin.ask("DeleteAcls", filters=[own] * 100))
+    assert len(p.admin.ask("DescribeAcls", **own)["resources"]) == 101
