@@ -34,9 +34,12 @@ pub(in crate::group) enum Presence {
     Away,
 }
 
-/// Where a member stands.
+/// Where a member stands with its partitions.
+pub(super) type Standing = StandingWith<Held>;
+
+/// Where a member stands. `H` holds partitions, or the tasks of a streams group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Standing {
+pub(in crate::group) struct StandingWith<H> {
     /// Its epoch.
     pub epoch: Generation,
     /// The one before: if the answer with the new one was lost, the member comes with this.
@@ -46,9 +49,9 @@ pub(super) struct Standing {
     /// How far it is.
     pub progress: Progress,
     /// What it reads.
-    pub assigned: Held,
+    pub assigned: H,
     /// What it must give up.
-    pub revoking: Held,
+    pub revoking: H,
 }
 
 /// Where a member is to get.

@@ -12,27 +12,13 @@ use std::sync::Arc;
 use api::group::streams::{Replica, Role, Task, Tasks};
 use model::ids::Generation;
 
-use crate::group::readers::reconcile::{Presence, Progress};
+use crate::group::readers::reconcile::{Presence, Progress, StandingWith};
 
 /// Tasks with the epochs in which their member got them.
 pub(super) type Held = BTreeMap<Replica, Generation>;
 
-/// Where a member stands.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Standing {
-    /// Its epoch.
-    pub epoch: Generation,
-    /// The epoch before. The member still has it if an answer was lost.
-    pub previous: Generation,
-    /// Whether it is there.
-    pub presence: Presence,
-    /// How far it is.
-    pub progress: Progress,
-    /// The tasks that it may run.
-    pub assigned: Held,
-    /// The tasks that it must give up.
-    pub revoking: Held,
-}
+/// Where a member stands with its tasks.
+pub(super) type Standing = StandingWith<Held>;
 
 /// A member among the holders.
 #[derive(Debug)]
