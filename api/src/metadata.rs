@@ -1,11 +1,12 @@
 //! Metadata commands and what they return.
 //!
-//! Owns: descriptions of topics, brokers, configs as front ends see them.
+//! Owns: descriptions of topics, brokers, configs as front ends see them; which topic names are legal.
 //! Never: holds the metadata itself; `broker::metadata` does.
 //! Invariants: every requested element is answered, found or not (kafka.md 6).
 //! Source: kafka.md 4.6, 4.12.
 
 use model::ids::{BrokerId, PartitionId, TopicId};
+use model::limits;
 use model::offset::LeaderEpoch;
 
 use crate::error::MetadataError;
@@ -17,6 +18,30 @@ pub enum TopicKey {
     Name(String),
     /// By id (KIP-516).
     Id(TopicId),
+}
+
+/// Checks that a topic may have this name.
+///
+/// # Errors
+/// [`MetadataError::InvalidTopic`] with the rule that is broken.
+pub fn check_topic_name(name: &str) -> Result<(), MetadataError> {
+    let broken = |rule: &str| Err(MetadataError::InvalidTopic(rule.to_owned()));
+    if name.is_empty() {
+        return broken("the name is empty");
+    }
+    if name == "." || name == ".." {
+        return broken("the name cannot be '.' or '..'");
+    }
+    if name.len() > limits::TOPIC_NAME_BYTES_MAX {
+        return broken("the name is longer than 249 characters");
+    }
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    if !name.chars().all(is_legal) {
+        return broken(
+            "the name contains characters other than ASCII alphanumerics, '.', '_' and '-'",
+        );
+    }
+    Ok(())
 }
 
 /// Which topics a metadata command asks for.

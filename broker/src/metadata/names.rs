@@ -1,13 +1,12 @@
 //! Rules for topic names.
 //!
-//! Owns: the legal alphabet, internal names, the collision form.
+//! Owns: internal names, the collision form.
 //! Never: looks at existing topics.
 //! Invariants: a legal name is a legal directory and metric name.
 //! Source: kafka.md 4.6.
 
 use api::audit::AUDIT_TOPIC;
-use api::error::MetadataError;
-use model::limits;
+pub use api::metadata::check_topic_name as check;
 
 use super::OFFSETS_TOPIC;
 
@@ -27,28 +26,4 @@ pub fn is_internal(name: &str) -> bool {
 #[must_use]
 pub fn fold(name: &str) -> String {
     name.replace('.', "_")
-}
-
-/// Checks that a topic may have this name.
-///
-/// # Errors
-/// [`MetadataError::InvalidTopic`] with the rule that is broken.
-pub fn check(name: &str) -> Result<(), MetadataError> {
-    let broken = |rule: &str| Err(MetadataError::InvalidTopic(rule.to_owned()));
-    if name.is_empty() {
-        return broken("the name is empty");
-    }
-    if name == "." || name == ".." {
-        return broken("the name cannot be '.' or '..'");
-    }
-    if name.len() > limits::TOPIC_NAME_BYTES_MAX {
-        return broken("the name is longer than 249 characters");
-    }
-    let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    if !name.chars().all(is_legal) {
-        return broken(
-            "the name contains characters other than ASCII alphanumerics, '.', '_' and '-'",
-        );
-    }
-    Ok(())
 }

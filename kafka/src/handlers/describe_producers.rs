@@ -6,6 +6,7 @@
 //! Source: kafka.md 1.4; KIP-664.
 
 use api::error::PartitionError;
+use api::metadata::check_topic_name;
 use api::partition::ActiveProducer;
 use api::{PartitionCommand, PartitionReply, Reply, SessionError};
 
@@ -28,8 +29,10 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     let body: DescribeProducersRequest = call.decode(request)?;
     let mut fan = FanOut::new();
     for topic in &body.topics {
+        let is_legal = check_topic_name(&values::text(&topic.name)).is_ok();
         for index in &topic.partition_indexes {
             match values::partition(*index) {
+                _ if !is_legal => fan.known(Err(Code::InvalidTopicException)),
                 Some(partition) => fan.ask(
                     call,
                     PartitionCommand::Producers {
