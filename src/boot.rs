@@ -17,7 +17,6 @@ use broker::metadata::Image;
 use broker::{BrokerConfig, Shard, ShardConfig};
 use control::{ControlConfig, ControlError, ControlHandle};
 use kafka::KafkaConfig;
-use model::fatal::Fatal;
 use model::ids::ShardId;
 use model::meter::table::CoreMeters;
 use shards::disk::ballast::{self, Ballast};
@@ -30,6 +29,7 @@ mod advertise;
 mod audit_key;
 pub(crate) mod certificates;
 pub(crate) mod directory;
+mod fatal;
 mod first_user;
 mod gateway;
 mod identity;
@@ -43,11 +43,12 @@ mod signals;
 
 pub(crate) use self::first_user::{NAME as FIRST_USER, password_file};
 pub(crate) use self::gateway::{HttpConfig, IfTaken, lack as http_lack};
-use crate::{logging, secrets};
+use crate::secrets;
 pub(crate) use advertise::{Advertised, outer_address};
 use certificates::Files;
 use certificates::reload::{Reloader, Reloads};
 use directory::Directory;
+use fatal::end_process;
 use listeners::{Bound, Listener};
 use notify::Supervisor;
 pub(crate) use ready::ReadyError;
@@ -500,11 +501,3 @@ fn stall_limits(config: &ServeConfig) -> StallLimits {
     }
 }
 
-/// Ends the process at once: what is on disk decides at the next start (A10).
-fn end_process(fatal: &Fatal) {
-    tracing::error!(reason = ?fatal.reason, detail = fatal.detail, "the broker cannot go on");
-    // A device that stalls keeps the process until it answers; clients need not wait for that.
-    shards::shut_sockets_down();
-    logging::flush();
-    std::process::exit(i32::from(fatal.reason.exit_code()));
-}

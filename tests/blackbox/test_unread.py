@@ -90,8 +90,8 @@ def test_the_last_words_of_a_broker_reach_a_log_that_is_a_socket(tmp_path):
         assert refused.returncode != 0
         assert broker.process.wait(timeout=20) == 70
         said = [json.loads(line)["fields"] for line in ours.makefile()]
-        assert any(fields.get("signal") == "SIGXFSZ" for fields in said), said
-        assert any(fields.get("reason") == "DiskWriteFailed" for fields in said), said
+        fatal = [fields for fields in said if fields.get("reason") == "DiskWriteFailed"]
+        assert fatal and "524288 bytes: use `ulimit -f" in fatal[0]["fix"], said
 
 
 @pytest.mark.parametrize("closed", ["2>&-", ">&-", ">&- 2>&-", ">/dev/full 2>&1"])

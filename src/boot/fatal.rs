@@ -1,0 +1,37 @@
+//! How the process ends after a fatal error.
+//!
+//! Owns: the last line of the log, and its remedy.
+//! Never: relies on another thread to explain the end; that thread may not run again.
+//! Invariants: the last line names the reason, the detail and a remedy.
+//! Source: docs/operations.md#signals; getrlimit(2).
+
+use model::fatal::{Fatal, Reason};
+use rustix::process::{Resource, getrlimit};
+
+use crate::logging;
+
+/// Logs `fatal` and ends the process at once. The bytes on disk decide at the next start (A10).
+pub(super) fn end_process(fatal: &Fatal) {
+    let fix = remedy(fatal.reason, getrlimit(Resource::Fsize).current);
+    tracing::error!(reason = ?fatal.reason, detail = fatal.detail, fix, "the broker cannot go on");
+    // A stalled device keeps the process alive until it answers. Clients need not wait for that.
+    shards::shut_sockets_down();
+    logging::flush();
+    std::process::exit(i32::from(fatal.reason.exit_code()));
+}
+
+fn remedy(reason: Reason, file_size_limit: Option<u64>) -> String {
+    const DEVICE: &str =
+        "check the device with `dmesg` and `df`, then start again; the start recovers the log";
+    match (reason, file_size_limit) {
+        // The error does not always reveal the limit: a write that crosses it is cut short, without EFBIG or SIGXFSZ.
+        (Reason::DiskWriteFailed | Reason::RaftStorageFailed, Some(bytes)) => format!(
+            "files are limited to {bytes} bytes: use `ulimit -f unlimited`, or LimitFSIZE=infinity in a systemd unit; \
+             otherwise {DEVICE}"
+        ),
+        (Reason::DiskWriteFailed | Reason::RaftStorageFailed | Reason::CoreStuck, _) => {
+            DEVICE.to_owned()
+        }
+        _ => "start again, and report this line as a bug".to_owned(),
+    }
+}
