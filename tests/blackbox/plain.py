@@ -41,7 +41,8 @@ class Plain:
 
     def said(self, message):
         """The fields of the log lines whose message begins so."""
-        lines = [json.loads(line)["fields"] for line in self.text().splitlines() if line.startswith("{")]
+        # The last line may be half written.
+        lines = [json.loads(line)["fields"] for line in self.text().split("\n")[:-1] if line.startswith("{")]
         return [fields for fields in lines if fields["message"].startswith(message)]
 
     def serves(self):

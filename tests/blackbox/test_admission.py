@@ -103,8 +103,8 @@ def test_whoever_does_not_log_in_or_speaks_no_tls_learns_why(certificates, guard
     plain = {"bootstrap.servers": guarded.address}
     refusal({**plain, "security.protocol": "SSL", "ssl.ca.location": str(certificates / "authority.pem")})
     refusal(plain)
-    log = guarded.log()
-    assert "the client does not log in" in log and "the client does not speak TLS" in log
+    for reason in ("the client does not log in", "the client does not speak TLS"):
+        wait_until(reason, lambda: reason in guarded.log())
 
 
 def test_the_command_line_logs_in_and_keeps_users(certificates, guarded, tmp_path):
@@ -162,7 +162,7 @@ def test_users_survive_a_kill_and_the_first_password_stays(tmp_path):
         exchange({**settings, "sasl.mechanism": "SCRAM-SHA-256"}, b"clear")
         # Nobody may say his password where others listen.
         refusal({**settings, "sasl.mechanism": "PLAIN"})
-        assert "a mechanism that this listener has not" in broker.log()
+        wait_until("the reason is logged", lambda: "a mechanism that this listener has not" in broker.log())
 
 
 def test_clients_without_a_certificate_stay_out_where_one_is_wanted(certificates, tmp_path):

@@ -119,8 +119,8 @@ def test_another_protocol_gets_one_line_on_both_sides(tmp_path, hello, name):
                 client.settimeout(30)
                 answer = b"".join(iter(lambda: client.recv(4096), b""))
                 assert answer.startswith(b"HTTP/1.1 400 ") and kafka.encode() in answer, answer
-        assert len(broker.said(f"a client speaks {name} on the HTTP port")) == 1
         broker.stop()
+        assert len(broker.said(f"a client speaks {name} on the HTTP port")) == 1
 
 
 def test_http_on_the_kafka_port_is_told_where_to_go(served):
@@ -181,8 +181,12 @@ def test_the_log_is_given_as_data(served):
     events = json.loads(ask(served.http, "/v1/events")[2])["items"]
     (serving,) = [event for event in events if event["message"] == "serving"]
     assert (serving["level"], serving["fields"]["kafka"]) == ("info", served.address)
-    logged = [json.loads(line) for line in served.log().splitlines() if line.startswith("{")]
-    assert [event["message"] for event in events] == [line["fields"]["message"] for line in logged]
+
+    def agree():
+        logged = [json.loads(line)["fields"]["message"] for line in served.log().split("\n")[:-1] if line.startswith("{")]
+        return logged == [event["message"] for event in json.loads(ask(served.http, "/v1/events")[2])["items"]]
+
+    wait_until("the log has caught up with the events", agree)
     assert "serving" not in ask(served.http, "/v1/events?level=warn")[2]
     assert "serving" in ask(served.http, "/v1/events?since=-1h&level=info")[2]
     assert json.loads(ask(served.http, f"/v1/events?since={serving['time']}")[2])["total"] >= 1
@@ -280,8 +284,8 @@ def test_a_taken_port_ends_serve_with_the_fix_and_dev_takes_another(tmp_path):
 
 def test_http_can_be_off_and_is_for_this_machine_unless_somebody_says_otherwise(tmp_path):
     with Broker(tmp_path / "data", flags=["--http-listen", "off"]) as broker:
-        assert broker.http is None and "answering HTTP" not in broker.log()
         broker.stop()
+        assert broker.http is None and "answering HTTP" not in broker.log()
     code, why, fix = refused(tmp_path, *SERVE, "--http-listen", "0.0.0.0:0")
     assert code == 2 and "there are no logins" in why and "--insecure" in fix
     flags = ["--http-listen", "0.0.0.0:0", "--insecure", "--set", "http.hosts=broker.example, other.example"]
@@ -289,8 +293,8 @@ def test_http_can_be_off_and_is_for_this_machine_unless_somebody_says_otherwise(
         local = f"127.0.0.1:{split(broker.http)[1]}"
         assert ask(local, "/", host="other.example")[0] == 200
         assert ask(local, "/", host="evil.example")[0] == 403
-        assert "every client of the HTTP port may read" in broker.log()
         broker.stop()
+        assert "every client of the HTTP port may read" in broker.log()
 
 
 @pytest.mark.parametrize("is_abstract", [False, True])

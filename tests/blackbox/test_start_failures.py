@@ -170,8 +170,8 @@ def test_what_a_file_system_cannot_do_is_told_as_such(home):
         with Plain(home, *there) as broker:
             at = broker.serves()
             assert broker.cli("produce", "t", "x", "-b", at).returncode == 0
-            assert len(broker.said("no direct I/O")) == 1, broker.text()
             broker.stop()
+            assert len(broker.said("no direct I/O")) == 1, broker.text()
         doctor = subprocess.run([binary(), "doctor", disk], capture_output=True, text=True)
         assert doctor.returncode == 0 and "not on this file system" in doctor.stdout, doctor.stdout
     finally:

@@ -97,4 +97,4 @@ def test_levels_that_were_chosen_hold_on_a_terminal_too(tmp_path):
     command = [binary(), "dev", "--kafka-listen", "127.0.0.1:0"]
     with Terminal(*command, cwd=tmp_path, env=environment) as terminal:
         wait_until("the welcome", lambda: is_complete(terminal))
-        assert any("INFO" in line and "serving" in line for line in terminal.lines())
+        wait_until("the log line", lambda: any("INFO" in line and "serving" in line for line in terminal.lines()))
