@@ -3,7 +3,7 @@
 //! Owns: compressing them and writing the table that `src/console.rs` includes.
 //! Never: builds the console: that needs Node, and `cargo build` must not.
 //! Invariants: the same files give the same table.
-//! Source: gateway.md section 8, ADR-0017.
+//! Source: docs/design/gateway.md#console, ADR-0017.
 
 use std::fmt::Write as _;
 use std::io::{self, Write as _};

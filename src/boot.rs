@@ -4,7 +4,7 @@
 //! Never: holds logic of a component, reads a configuration file or the environment.
 //! Invariants: clients are told "ready" only when every core serves; the clean marker is written only
 //! after an orderly stop of every core.
-//! Source: architecture.md sections 1 and 3, features.md 3.2.
+//! Source: docs/design/runtime.md#threads, ARCHITECTURE.md#folders, docs/design/interface.md#conventions.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -3,7 +3,7 @@
 //! Owns: the tree of verbs, the flags every client verb shares, exit codes.
 //! Never: holds logic of the broker.
 //! Invariants: every verb works without a terminal and ends with the documented exit codes.
-//! Source: features.md 3.2.
+//! Source: docs/design/interface.md#conventions.
 
 pub(crate) mod acl;
 pub(crate) mod alert;

@@ -4,7 +4,7 @@
 //! Never: guesses: an unknown key is an error with a suggestion; in the environment, which others fill too, only if it
 //! is nearly one of ours.
 //! Invariants: every key has a type, a default and a sentence; `docs/configuration.md` is made from the table.
-//! Source: features.md 3.2, architecture.md section 10.
+//! Source: docs/design/interface.md#conventions, docs/design/interface.md#conventions.
 
 mod endpoint;
 mod environment;

@@ -5,7 +5,7 @@
 //! what they have to say themselves.
 //! Invariants: text on a terminal, one JSON object a line elsewhere; lines that were lost are counted, and the count is
 //! said as soon as something can be said.
-//! Source: features.md 3.2 point 7.
+//! Source: docs/design/interface.md#first-start.
 
 mod events;
 mod lines;

@@ -3,7 +3,7 @@
 //! Owns: the entry point.
 //! Never: holds logic; `cli`, `config` and `boot` do.
 //! Invariants: ends with the exit code of the failure, and says it on standard error if that takes it.
-//! Source: architecture.md section 10.
+//! Source: docs/design/interface.md#conventions.
 
 mod boot;
 mod cli;

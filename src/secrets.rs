@@ -3,7 +3,7 @@
 //! Owns: where randomness comes from; how a password is made and hashed; who may read the memory of this process.
 //! Never: keeps or prints a password.
 //! Invariants: whoever is sent a credential cannot log in with it.
-//! Source: security.md section 5.
+//! Source: docs/design/security.md#authentication.
 
 use std::fs::File;
 use std::io::{self, Read as _};

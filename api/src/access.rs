@@ -3,7 +3,7 @@
 //! Owns: [`Principal`], operations and resources as Kafka's ACLs name them.
 //! Never: decides; the guard of the broker does (V2).
 //! Invariants: a principal never changes; a login that is renewed makes a new one.
-//! Source: security.md section 6; KIP-11.
+//! Source: docs/design/security.md#authorization; KIP-11.
 
 use std::net::IpAddr;
 use std::sync::Arc;

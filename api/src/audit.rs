@@ -3,7 +3,7 @@
 //! Owns: [`AuditEvent`], [`AuditCommand`] and [`AuditReply`].
 //! Never: carries a secret (V6).
 //! Invariants: texts come from clients and are data, whatever they contain.
-//! Source: security.md section 9.
+//! Source: docs/design/security.md#audit.
 
 use std::net::IpAddr;
 

@@ -3,7 +3,7 @@
 //! Owns: [`Catalogue`].
 //! Never: asks a data core: a list of ten thousand topics must cost them nothing.
 //! Invariants: an object never changes; each change of metadata makes a new one.
-//! Source: gateway.md section 1.
+//! Source: docs/design/gateway.md#structure.
 
 use model::ids::{PartitionId, ShardId};
 

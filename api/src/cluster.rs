@@ -3,7 +3,7 @@
 //! Owns: [`ClusterCommand`] and [`ClusterReply`], and who votes on metadata.
 //! Never: names a topic; `topic` does.
 //! Invariants: what is said of the quorum was true on the control core when it answered.
-//! Source: kafka.md 1.4, 4.15; KIP-595, KIP-714.
+//! Source: docs/design/kafka.md#administration, docs/design/kafka.md#newer-protocols; KIP-595, KIP-714.
 
 use std::net::SocketAddr;
 

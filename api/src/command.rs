@@ -3,7 +3,7 @@
 //! Owns: [`Command`], one family per thing that is asked, and where each must be carried out ([`Route`]).
 //! Never: borrows from a connection's buffer: commands cross cores.
 //! Invariants: each command names at most one partition or one group; front ends split and gather.
-//! Source: architecture.md sections 5 and 6.
+//! Source: docs/design/runtime.md#contracts, ARCHITECTURE.md#produce.
 
 use model::ids::{PartitionId, ShardId};
 

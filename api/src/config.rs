@@ -3,7 +3,7 @@
 //! Owns: [`ConfigCommand`] and [`ConfigReply`].
 //! Never: knows a key or its values; `broker::metadata` does.
 //! Invariants: one answer per resource, in the order asked for.
-//! Source: kafka.md 4.12.
+//! Source: docs/design/kafka.md#configs.
 
 use crate::error::MetadataError;
 use crate::metadata::{ConfigChange, ConfigEntry, ConfigResource};

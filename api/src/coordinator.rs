@@ -4,7 +4,7 @@
 //! looks after.
 //! Never: names what happens inside a group; `group` does.
 //! Invariants: none.
-//! Source: kafka.md 4.8.
+//! Source: docs/design/kafka.md#classic-groups.
 
 use model::ids::ShardId;
 

@@ -3,7 +3,7 @@
 //! Owns: the error enums of every command.
 //! Never: holds wire codes; each front end maps once.
 //! Invariants: an expected situation has its own variant, never a catch-all.
-//! Source: style.md rule 15, kafka.md section 4.
+//! Source: docs/design/style.md#rules (rule 15), docs/design/kafka.md#requests.
 
 use model::batch::BatchError;
 use model::offset::{LeaderEpoch, Offset};
@@ -126,7 +126,7 @@ pub enum AppendError {
         /// Records outside the range, the first [`FAULTY_RECORDS_MAX`]; empty if only the header was judged.
         records: Vec<u32>,
     },
-    /// Producer sequence is neither next nor a known duplicate.  spec: kafka.md 4.9
+    /// Producer sequence is neither next nor a known duplicate.  spec: docs/design/kafka.md#idempotence
     #[error("producer sequence {got} does not follow {expected}")]
     OutOfOrder {
         /// Expected next sequence.
@@ -151,7 +151,7 @@ pub enum AppendError {
         "the creator of this topic has reached the quota max_stored_bytes: delete records or raise the quota"
     )]
     StoredBytes,
-    /// The disk refuses new data until space is freed (reliability.md 2.7).
+    /// The disk refuses new data until space is freed (docs/design/storage.md#disk-failures).
     #[error("the disk is nearly full: nothing is taken until space is freed")]
     DiskFull,
 }
@@ -200,7 +200,7 @@ pub enum MetadataError {
     /// The caller lacks a right.
     #[error(transparent)]
     Denied(#[from] Denied),
-    /// The name breaks the rules of kafka.md 4.6 or collides with another.
+    /// The name breaks the rules of docs/design/kafka.md#topics or collides with another.
     #[error("invalid topic name: {0}")]
     InvalidTopic(String),
     /// It exists.
@@ -259,7 +259,7 @@ pub enum MetadataError {
     NoRoom,
 }
 
-/// Why a consumer-group command failed.  spec: kafka.md 4.8
+/// Why a consumer-group command failed.  spec: docs/design/kafka.md#classic-groups
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GroupError {
     /// The caller lacks a right.
@@ -366,7 +366,7 @@ pub enum GroupError {
     Transaction(#[from] TransactionError),
 }
 
-/// Why a transaction does not do what is asked.  spec: kafka.md 4.10
+/// Why a transaction does not do what is asked.  spec: docs/design/kafka.md#transactions
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransactionError {
     /// The caller lacks a right.

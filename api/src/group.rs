@@ -3,7 +3,7 @@
 //! Owns: [`GroupCommand`] and [`GroupReply`]: the requests of all protocols, commit, fetch and the describing commands.
 //! Never: interprets subscription or assignment bytes.
 //! Invariants: protocol metadata and assignments travel verbatim.
-//! Source: kafka.md 4.8, 4.15.
+//! Source: docs/design/kafka.md#classic-groups, docs/design/kafka.md#newer-protocols.
 
 pub mod consumer;
 pub mod streams;

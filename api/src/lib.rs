@@ -3,7 +3,7 @@
 //! Owns: commands, replies, per-operation errors, the contract of a protocol session.
 //! Never: knows a wire format, a file or a ring.
 //! Invariants: every command gets exactly one reply with its ticket, success or error.
-//! Source: architecture.md A5 and section 5.
+//! Source: ARCHITECTURE.md#invariants (A5), docs/design/runtime.md#contracts.
 #![forbid(unsafe_code)]
 
 #[macro_use]

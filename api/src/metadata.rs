@@ -2,8 +2,8 @@
 //!
 //! Owns: descriptions of topics, brokers, configs as front ends see them; which topic names are legal.
 //! Never: holds the metadata itself; `broker::metadata` does.
-//! Invariants: every requested element is answered, found or not (kafka.md 6).
-//! Source: kafka.md 4.6, 4.12.
+//! Invariants: every requested element is answered, found or not (docs/design/kafka.md#versions).
+//! Source: docs/design/kafka.md#topics, docs/design/kafka.md#configs.
 
 use model::ids::{BrokerId, PartitionId, TopicId};
 use model::limits;
@@ -148,7 +148,7 @@ pub enum ConfigResource {
     ClientMetrics(String),
 }
 
-/// Where a config value comes from.  spec: kafka.md 4.12
+/// Where a config value comes from.  spec: docs/design/kafka.md#configs
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigSource {
     /// Set on the topic.

@@ -3,7 +3,7 @@
 //! Owns: [`ProducerCommand`] and [`ProducerReply`].
 //! Never: knows what a producer has written; its partitions do.
 //! Invariants: an id is given out once.
-//! Source: kafka.md 4.9, 4.10.
+//! Source: docs/design/kafka.md#idempotence, docs/design/kafka.md#transactions.
 
 use model::ids::{ProducerEpoch, ProducerId};
 

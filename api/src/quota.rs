@@ -3,7 +3,7 @@
 //! Owns: what a quota is for and what it limits; [`QuotaCommand`] and [`QuotaReply`]; [`Till`], the contract of who charges.
 //! Never: knows a limit; `broker::metadata` does.
 //! Invariants: a client is charged first and waits afterwards; what it owes is never forgotten before it is paid.
-//! Source: kafka.md 4.14, security.md 8; KIP-13, KIP-124, KIP-546, KIP-599, KIP-612.
+//! Source: docs/design/kafka.md#quotas, docs/design/security.md#limits; KIP-13, KIP-124, KIP-546, KIP-599, KIP-612.
 
 use std::fmt::Debug;
 use std::net::IpAddr;

@@ -3,7 +3,7 @@
 //! Owns: [`Reply`], one family per family of commands.
 //! Never: borrows; replies cross cores.
 //! Invariants: a reply is of its command's family; lists are in the order asked for, one element per element asked for.
-//! Source: architecture.md section 5, kafka.md section 4.
+//! Source: docs/design/runtime.md#contracts, docs/design/kafka.md#requests.
 
 use crate::{
     AclReply, AuditReply, ClusterReply, ConfigReply, CoordinatorReply, GroupReply, LoginReply,

@@ -3,7 +3,7 @@
 //! Owns: [`Secret`].
 //! Never: prints its bytes (V6).
 //! Invariants: the bytes are zeroed when they are dropped.
-//! Source: security.md section 11; ADR-0025.
+//! Source: docs/design/security.md#secrets; ADR-0025.
 
 use zeroize::Zeroizing;
 

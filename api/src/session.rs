@@ -2,8 +2,8 @@
 //!
 //! Owns: [`Session`], its sinks and its errors.
 //! Never: performs I/O.
-//! Invariants: a session answers its requests in the order in which they came (kafka.md 4.2).
-//! Source: architecture.md section 5.
+//! Invariants: a session answers its requests in the order in which they came (docs/design/kafka.md#connections).
+//! Source: docs/design/runtime.md#contracts.
 
 use std::any::Any;
 use std::collections::VecDeque;

@@ -3,7 +3,7 @@
 //! Owns: [`Submit`], and how such a thread's callers are told from connections.
 //! Never: blocks: the cores owe this thread nothing, and it must not lose a reply.
 //! Invariants: a command that was taken is answered once, unless it has no reply.
-//! Source: gateway.md 1.
+//! Source: docs/design/gateway.md#structure.
 
 use std::sync::Arc;
 

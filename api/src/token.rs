@@ -3,7 +3,7 @@
 //! Owns: what can be asked about them, and the form of their ids.
 //! Never: shows a token again after it was made.
 //! Invariants: a token begins with its id.
-//! Source: security.md section 5; ADR-0025.
+//! Source: docs/design/security.md#authentication; ADR-0025.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Owns: [`TransactionCommand`] and [`TransactionReply`]: identities, partitions, the end, and the describing commands.
 //! Never: carries records: those go to their partitions, which ask here whether they belong to a transaction.
 //! Invariants: a transaction is found by its transactional id, never by a connection.
-//! Source: kafka.md 4.10; KIP-98, KIP-360, KIP-890.
+//! Source: docs/design/kafka.md#transactions; KIP-98, KIP-360, KIP-890.
 
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
 //! Owns: the benchmark `build`.
 //! Never: measures making up the values.
 //! Invariants: inputs come from `rapidmq_benches`; throughput counts uncompressed bytes.
-//! Source: kafka.md 3.1.
+//! Source: docs/design/kafka.md#record-batches.
 
 use std::hint::black_box;
 

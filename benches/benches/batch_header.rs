@@ -3,7 +3,7 @@
 //! Owns: the benchmarks `crc`, `parse`, `parse_header`, `stamp`.
 //! Never: touches records.
 //! Invariants: inputs come from `rapidmq_benches`.
-//! Source: kafka.md 3.1, 3.2.
+//! Source: docs/design/kafka.md#record-batches, docs/design/kafka.md#validation.
 
 use std::hint::black_box;
 

@@ -3,7 +3,7 @@
 //! Owns: the benchmarks `walk`, `deep_check` and `outline`.
 //! Never: measures validation of the header.
 //! Invariants: inputs come from `rapidmq_benches`; throughput counts uncompressed bytes.
-//! Source: kafka.md 3.2 (policy "deep").
+//! Source: docs/design/kafka.md#validation (policy "deep").
 
 use std::hint::black_box;
 

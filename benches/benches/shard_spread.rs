@@ -3,7 +3,7 @@
 //! Owns: the benchmarks `shard_spread/10`, `shard_spread/10000`: one round of appends.
 //! Never: touches a device.
 //! Invariants: every partition took records before anything is measured.
-//! Source: performance.md P15.
+//! Source: docs/performance.md#all-numbers (P15).
 
 use criterion::{BenchmarkId, Criterion, Throughput};
 use rapidmq_benches::hot::{HotError, SPREAD, Spread};

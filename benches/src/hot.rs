@@ -3,7 +3,7 @@
 //! Owns: [`run`] and the list of names.
 //! Never: measures time.
 //! Invariants: the same name and count execute the same instructions on every run.
-//! Source: performance.md section 5 (in CI only what is repeatable).
+//! Source: docs/performance-method.md#what-is-measured-and-how (in CI only what is repeatable).
 
 mod batches;
 mod guard;

@@ -3,7 +3,7 @@
 //! Owns: batches of fixed shape and content, [`hot`].
 //! Never: measures; reads a clock.
 //! Invariants: the same shape gives the same bytes on every machine.
-//! Source: performance.md (shapes of the standard workloads).
+//! Source: docs/performance.md#all-numbers (shapes of the standard workloads).
 #![forbid(unsafe_code)]
 
 pub mod hot;

@@ -3,7 +3,7 @@
 //! Owns: the command line.
 //! Never: measures; `perf/ratchet` does.
 //! Invariants: exit code 0 only if the function did its work every time.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 #![forbid(unsafe_code)]
 
 use std::io::Write;

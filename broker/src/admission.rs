@@ -3,7 +3,7 @@
 //! Owns: one byte budget per shard.
 //! Never: blocks; a refused reservation means "stop reading that socket".
 //! Invariants: `used` never exceeds `capacity`, except that one request is always admitted to an idle budget.
-//! Source: reliability.md section 5.
+//! Source: docs/design/runtime.md#overload.
 
 /// A byte budget.
 #[derive(Clone, Debug)]

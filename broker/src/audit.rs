@@ -3,7 +3,7 @@
 //! Owns: the events that wait on each core ([`Outbox`]), the records ([`Chain`]), their check ([`Verifier`]).
 //! Never: decides what is an event; the guard does. Writes to a log; the shard does.
 //! Invariants: each record holds the SHA-256 of the one before it; each head names the head before it.
-//! Source: ADR-0023; docs/audit.md has the format.
+//! Source: ADR-0023; docs/audit.md#a-record has the format.
 
 mod chain;
 mod outbox;

@@ -3,7 +3,7 @@
 //! Owns: defaults for topics and limits that the operator sets.
 //! Never: parses files; the root package does.
 //! Invariants: values were validated when they were parsed.
-//! Source: kafka.md 4.12, features.md 3.2.
+//! Source: docs/design/kafka.md#configs, docs/design/interface.md#conventions.
 
 use api::access::Policy;
 use model::ids::BrokerId;
@@ -30,7 +30,7 @@ pub struct BrokerConfig {
     pub replication_factor_default: u16,
     /// `auto.create.topics.enable`.
     pub auto_create_topics: bool,
-    /// Accept a replication factor above the number of brokers and use what there is (kafka.md 4.12).
+    /// Accept a replication factor above the number of brokers and use what there is (docs/design/kafka.md#configs).
     pub clamp_replication_factor: bool,
     /// `offsets.topic.num.partitions`.
     pub offsets_partitions: u32,
@@ -46,7 +46,7 @@ pub struct BrokerConfig {
     pub group_consumer_heartbeat_interval_ms: u32,
     /// `offsets.retention.minutes`.
     pub offsets_retention_minutes: u32,
-    /// Decompress and walk compressed batches at produce as well (kafka.md 3.2).
+    /// Decompress and walk compressed batches at produce as well (docs/design/kafka.md#validation).
     pub validate_compressed: bool,
     /// Values from file, environment or flags under their Kafka names, for DescribeConfigs.
     pub static_values: Vec<(String, String)>,

@@ -5,7 +5,7 @@
 //! Never: knows what a record, a command or a deadline means; its [`Guest`] does. Touches a log that it was not given.
 //! Invariants: a guest sees a command only when every record of its partition was replayed; what follows a write follows once:
 //! after it is durable, after it was refused, or when its partition is given up.
-//! Source: architecture.md section 3; kafka.md 4.8.
+//! Source: ARCHITECTURE.md#folders; docs/design/kafka.md#classic-groups.
 //!
 //! # How another guest joins
 //!

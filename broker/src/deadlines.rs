@@ -4,7 +4,7 @@
 //! Never: reads a clock; calls anything.
 //! Invariants: a timer is in the heap exactly from `insert` to `cancel` or `pop_due`; no allocation once
 //! the heap has reached its largest size.
-//! Source: architecture.md A1; Sedgewick and Wayne, Algorithms, section 2.4 (indexed priority queue).
+//! Source: ARCHITECTURE.md#invariants (A1); Sedgewick and Wayne, Algorithms, section 2.4 (indexed priority queue).
 
 use model::time::Instant;
 

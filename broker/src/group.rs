@@ -4,7 +4,7 @@
 //! Never: knows where or whether its log is; the host does.
 //! Invariants: a commit or an assignment is answered only after its record is durable; one owner per
 //! (group, generation, partition).
-//! Source: kafka.md 4.8; architecture.md decision 9.
+//! Source: docs/design/kafka.md#classic-groups; docs/design/kafka.md#internal-topics.
 
 mod admin;
 mod config;

@@ -4,7 +4,7 @@
 //! Never: awaits, reads a clock, touches a file or a socket (A1).
 //! Invariants: `partition`, `group` and `metadata` do not import each other; `group` stands on `coordinator`; `shard` composes
 //! them.
-//! Source: architecture.md sections 2 to 6.
+//! Source: docs/design/runtime.md#contracts, ARCHITECTURE.md#produce.
 #![forbid(unsafe_code)]
 
 pub mod admission;

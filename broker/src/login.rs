@@ -4,7 +4,7 @@
 //! Never: keeps a login between two steps: the front end brings it back in a parcel.
 //! Invariants: an unknown name takes the same steps as a known one; long checks are jobs (V4); the last step goes by the
 //! newest image, so a credential that was changed meanwhile opens nothing.
-//! Source: security.md section 5; kafka.md 4.11; ADR-0025.
+//! Source: docs/design/security.md#authentication; docs/design/security.md#authentication; ADR-0025.
 
 mod budget;
 mod evidence;

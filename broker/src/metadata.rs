@@ -3,7 +3,7 @@
 //! Owns: commands, their deterministic application, the immutable image, the config catalogue, placement.
 //! Never: reads a clock, draws random numbers, depends on map order of a hash.
 //! Invariants: the same commands give the same image and the same encoded snapshot on every broker.
-//! Source: reliability.md 1.3, 1.11; kafka.md 4.6, 4.12.
+//! Source: docs/design/metadata.md#state-machine; docs/design/kafka.md#topics, docs/design/kafka.md#configs.
 
 pub mod acls;
 pub mod apply;
@@ -94,7 +94,7 @@ pub struct TopicSpec {
 /// A change to metadata, as it stands in the Raft log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MetadataCommand {
-    /// A broker started. An unclean start bumps the leader epoch of every partition it leads (kafka.md 4.5).
+    /// A broker started. An unclean start bumps the leader epoch of every partition it leads (docs/design/kafka.md#leader-epochs).
     RegisterBroker {
         /// Who.
         broker: BrokerId,

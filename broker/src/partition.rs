@@ -4,7 +4,7 @@
 //! Never: knows topics, groups or the metadata image; the shard hands in what follows from them.
 //! Invariants: every waiter is answered exactly once; waiters of each kind are bounded by
 //! `limits::WAITERS_PER_PARTITION_MAX`.
-//! Source: architecture.md section 6; kafka.md 4.3 to 4.5.
+//! Source: ARCHITECTURE.md#produce; docs/design/kafka.md#produce, docs/design/kafka.md#fetch, docs/design/kafka.md#leader-epochs.
 
 pub mod append;
 pub mod fetch;

@@ -3,7 +3,7 @@
 //! Owns: the message types and the two ports the shells implement.
 //! Never: blocks.
 //! Invariants: deltas reach a core in index order, each once.
-//! Source: architecture.md section 1, reliability.md 1.11.
+//! Source: docs/design/runtime.md#threads, docs/design/metadata.md#state-machine.
 
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@
 //! Never: decides who is charged to what; the metadata does. Waits for another core.
 //! Invariants: every charge reaches the core that keeps its account, once; an account at rest may be forgotten, for a new one
 //! is the same.
-//! Source: ADR-0020, security.md 8; KIP-13, KIP-124, KIP-599, KIP-612.
+//! Source: ADR-0020, docs/design/security.md#limits; KIP-13, KIP-124, KIP-599, KIP-612.
 
 mod bucket;
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Owns: the mapping from [`Command::route`] to a shard, by the newest image its core was given.
 //! Never: answers a command; what nobody owns goes to the local shard, which answers the error.
 //! Invariants: the same image gives the same owner on every core.
-//! Source: architecture.md section 6 step 4, kafka.md 4.8 (groups).
+//! Source: ARCHITECTURE.md#produce, docs/design/kafka.md#classic-groups (groups).
 
 use std::sync::Arc;
 

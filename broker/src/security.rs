@@ -4,7 +4,7 @@
 //! Never: exists on a broker without logins, which therefore pays one comparison per command.
 //! Invariants: V1 no command of an unknown connection passes; V2 nobody else decides; V3 a refusal does not tell whether a
 //! name exists; V8 a command without a rule does not compile.
-//! Source: ADR-0022, ADR-0023; docs/rights.md has the table of APIs.
+//! Source: ADR-0022, ADR-0023; docs/rights.md#what-each-api-needs has the table of APIs.
 
 mod admission;
 mod census;

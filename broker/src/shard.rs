@@ -1,9 +1,9 @@
 //! One core's broker: composes partitions, groups, metadata and the store.
 //!
 //! Owns: dispatch of inputs and the order of outputs.
-//! Never: looks inside a batch beyond what `BatchInfo` says (except the deep checks of kafka.md 3.2).
+//! Never: looks inside a batch beyond what `BatchInfo` says (except the deep checks of docs/design/kafka.md#validation).
 //! Invariants: every command gets exactly one reply (except `CancelFetch`).
-//! Source: architecture.md section 5.
+//! Source: docs/design/runtime.md#contracts.
 
 mod admin;
 mod ahead;

@@ -5,7 +5,7 @@
 //! Never: writes a marker: it says which ones are wanted, and the partitions write them.
 //! Invariants: nothing is answered before its record is durable; a marker is wanted only after the outcome is durable, and until it
 //! is written; one transaction per id at a time.
-//! Source: kafka.md 4.10; KIP-98, KIP-360, KIP-890.
+//! Source: docs/design/kafka.md#transactions; KIP-98, KIP-360, KIP-890.
 
 mod config;
 mod ending;

@@ -3,7 +3,7 @@
 //! Owns: election, registration, the offsets topic, the first user.
 //! Never: delivers anything: the image it ends with is what the data cores are born with.
 //! Invariants: every entry that was committed before this start is applied before the broker registers.
-//! Source: kafka.md 3.8 and 4.5, ADR-0007.
+//! Source: docs/design/kafka.md#internal-topics, docs/design/kafka.md#leader-epochs, ADR-0007.
 
 use api::acl::{ADMIN, Acl};
 use api::audit::AUDIT_TOPIC;

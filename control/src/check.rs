@@ -4,7 +4,7 @@
 //! Never: repairs, flushes or removes anything.
 //! Invariants: whatever keeps the control core from starting is damage; what a start cuts or removes by itself is
 //! not.
-//! Source: reliability.md 1.12, 2.6.
+//! Source: docs/design/metadata.md#raft, docs/design/recovery.md#damage.
 
 #[cfg(test)]
 mod tests;

@@ -4,7 +4,7 @@
 //! Never: retries a failed write or flush (A10); reads what might not be durable.
 //! Invariants: a write is durable, its directory entry included, when `exec` returns; the directory of a new
 //! node appears as a whole or not at all; what found no room left nothing behind, so that it may be tried again.
-//! Source: reliability.md 1.12, 2.1, 2.7.
+//! Source: docs/design/metadata.md#raft, docs/design/storage.md#device-contract, docs/design/storage.md#disk-failures.
 
 #[cfg(test)]
 pub(crate) mod tests;

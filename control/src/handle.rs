@@ -4,7 +4,7 @@
 //! Never: ends the process; calls what it was given for that.
 //! Invariants: [`start`] returns when the broker is registered and the offsets topic exists, or the thread is
 //! gone.
-//! Source: runtime.md section 4, architecture.md section 1.
+//! Source: docs/design/runtime.md#memory, docs/design/runtime.md#threads.
 
 use std::sync::Arc;
 use std::thread::JoinHandle;

@@ -5,7 +5,7 @@
 //! Never: runs on a data core; decides what metadata means, `broker::metadata` does.
 //! Invariants: deltas reach every core in index order, each once, none lost between start and attach; a
 //! proposal is answered after every core applied everything it rests on.
-//! Source: architecture.md section 1, reliability.md 1.11 and 1.12, ADR-0007.
+//! Source: docs/design/runtime.md#threads, docs/design/metadata.md#state-machine, docs/design/metadata.md#raft, ADR-0007.
 
 mod boot;
 mod check;

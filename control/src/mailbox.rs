@@ -3,7 +3,7 @@
 //! Owns: the bounded mailbox, the table of what each core applied, the event descriptor that wakes.
 //! Never: blocks a sender.
 //! Invariants: a report of progress is never lost: it is a number that only grows, not a message.
-//! Source: architecture.md section 1.
+//! Source: docs/design/runtime.md#threads.
 
 use std::io;
 use std::os::fd::OwnedFd;

@@ -3,7 +3,7 @@
 //! Owns: proposals under way, deltas, answers that wait for the cores.
 //! Never: answers before every core applied what the answer rests on.
 //! Invariants: deltas in index order, each once, to every core; before the cores are attached they are kept.
-//! Source: reliability.md 1.11, architecture.md section 1.
+//! Source: docs/design/metadata.md#state-machine, docs/design/runtime.md#threads.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::{Future, poll_fn};

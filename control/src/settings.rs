@@ -3,7 +3,7 @@
 //! Owns: [`ControlConfig`], [`ControlError`].
 //! Never: parses files.
 //! Invariants: none.
-//! Source: reliability.md 1.12.
+//! Source: docs/design/metadata.md#raft.
 
 use std::path::PathBuf;
 use std::sync::Arc;

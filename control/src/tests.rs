@@ -3,7 +3,7 @@
 //! Owns: fake data cores, directories that are copied as a crash would leave them.
 //! Never: sleeps: every wait is for a message, with a deadline.
 //! Invariants: none.
-//! Source: reliability.md 1.12, ADR-0007.
+//! Source: docs/design/metadata.md#raft, ADR-0007.
 
 use std::fs;
 use std::path::Path;

@@ -4,7 +4,7 @@
 //! Never: answers or delivers; `service` does.
 //! Invariants: nothing is applied before its writes are durable; a failed write ends everything; what finds no room
 //! waits, and nothing is proposed meanwhile.
-//! Source: reliability.md 1.12, 2.7.
+//! Source: docs/design/metadata.md#raft, docs/design/storage.md#disk-failures.
 
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};

@@ -3,7 +3,7 @@
 //! Owns: what is left of them, and when they are tried again.
 //! Never: tries anything.
 //! Invariants: they are tried at most once per [`INTERVAL`], however many proposals come.
-//! Source: reliability.md 2.7.
+//! Source: docs/design/storage.md#disk-failures.
 #![expect(
     clippy::disallowed_methods,
     reason = "the shell of the control core reads the clock"

@@ -3,7 +3,7 @@
 //! Owns: [`Fingerprints`].
 //! Never: reveals its key.
 //! Invariants: different lists of parts are hashed as different bytes.
-//! Source: security.md section 5.
+//! Source: docs/design/security.md#authentication.
 
 use aws_lc_rs::hmac;
 

@@ -3,7 +3,7 @@
 //! Owns: the compact form of a token, and which claims it must have.
 //! Never: takes a key, or the address of one, from a token; reads claims before their signature is checked.
 //! Invariants: issuer, audience and expiry are required; no error repeats a part of the token.
-//! Source: RFC 7515, RFC 7519, RFC 8725; security.md section 5.
+//! Source: RFC 7515, RFC 7519, RFC 8725; docs/design/security.md#authentication.
 
 mod keys;
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Owns: SCRAM on both sides, checks of passwords and signed tokens, random bytes from a seed.
 //! Never: performs I/O, draws a random number of its own, shows a secret.
 //! Invariants: secrets are compared in constant time and have no text form.
-//! Source: security.md sections 3, 5 and 11.
+//! Source: docs/design/security.md#structure, docs/design/security.md#authentication, docs/design/security.md#secrets.
 #![forbid(unsafe_code)]
 
 mod fingerprint;

@@ -3,7 +3,7 @@
 //! Owns: [`Verifier`], what a broker keeps instead of a password; the messages of both sides.
 //! Never: keeps a password; says whether a user exists.
 //! Invariants: the nonce of the last message is compared whole; whoever steals a verifier cannot log in with it.
-//! Source: RFC 5802, RFC 7677; kafka.md 4.11.
+//! Source: RFC 5802, RFC 7677; docs/design/security.md#authentication.
 
 #[cfg(test)]
 mod tests;

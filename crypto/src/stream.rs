@@ -3,7 +3,7 @@
 //! Owns: a stream that nobody can continue who does not know the seed.
 //! Never: repeats a block.
 //! Invariants: the same seed gives the same bytes, for the simulator.
-//! Source: security.md section 3.
+//! Source: docs/design/security.md#structure.
 
 use aws_lc_rs::hmac;
 

@@ -3,7 +3,7 @@
 //! Owns: the entry point for libFuzzer.
 //! Never: more than a call; the body is `rapidmq_fuzz::coordinator_log`, which a test replays too.
 //! Invariants: see the body.
-//! Source: reliability.md 4.3.
+//! Source: docs/design/testing.md#fuzzing.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| rapidmq_fuzz::coordinator_log::run(data));

@@ -3,7 +3,7 @@
 //! Owns: the promises that no record without the key is signed, and that no name breaks a chain.
 //! Never: signs what the fuzzer made as it is.
 //! Invariants: the input is one record, or one name, per line.
-//! Source: docs/audit.md.
+//! Source: docs/audit.md#a-record.
 
 use api::audit::{AuditEntry, AuditEvent, AuditResult};
 use broker::audit::{Chain, Fault, Summary, Verifier};

@@ -3,7 +3,7 @@
 //! Owns: the promises of `model::batch` about arbitrary bytes.
 //! Never: depends on more than `model`, so that its own tests can include this file.
 //! Invariants: no panic; a view never reaches beyond the bytes; stamping keeps a valid batch valid.
-//! Source: reliability.md 4.3, kafka.md 3.2.
+//! Source: docs/design/testing.md#fuzzing, docs/design/kafka.md#validation.
 
 use model::batch::{
     BatchInfo, Batches, HEADER_BYTES, KeyRule, Marker, Records, batch_len, check_outline,

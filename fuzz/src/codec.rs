@@ -3,7 +3,7 @@
 //! Owns: the promises of `model::batch::codec` about arbitrary bytes.
 //! Never: depends on more than `model`, so that its own tests can include this file.
 //! Invariants: no panic; output and its memory stay within the limit; what is compressed comes back.
-//! Source: reliability.md 4.2, 4.3.
+//! Source: docs/design/runtime.md#limits, docs/design/testing.md#fuzzing.
 
 use model::batch::Compression;
 use model::batch::codec::{check_outline, compress, decompress};

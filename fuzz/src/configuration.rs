@@ -3,7 +3,7 @@
 //! Owns: the promises of the configuration parser about arbitrary text.
 //! Never: reads a file or the environment.
 //! Invariants: a text is refused with an error that says what, or every key has a value of its type afterwards.
-//! Source: features.md 3.2.
+//! Source: docs/design/interface.md#conventions.
 
 use crate::config::{KEYS, Origin, Settings};
 

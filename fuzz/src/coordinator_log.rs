@@ -3,7 +3,7 @@
 //! Owns: the promises of both coordinators about arbitrary keys and values.
 //! Never: judges what they make of them.
 //! Invariants: no panic while records are replayed, nor when the partition is served, its deadlines pass and it is given up.
-//! Source: reliability.md 4.3; kafka.md 4.8, 4.10.
+//! Source: docs/design/testing.md#fuzzing; docs/design/kafka.md#classic-groups, docs/design/kafka.md#transactions.
 
 use std::time::Duration;
 

@@ -4,7 +4,7 @@
 //! classic consumers, regular expressions, topologies.
 //! Never: judges assignments; the coordinator's own tests do.
 //! Invariants: no panic; every request is answered once; the coordinator can read every record that it wrote.
-//! Source: reliability.md 4.3; KIP-848, KIP-1071.
+//! Source: docs/design/testing.md#fuzzing; KIP-848, KIP-1071.
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! Owns: the call of everything in the gateway that reads such text.
 //! Never: opens a socket.
 //! Invariants: those of `gateway::foreign`.
-//! Source: reliability.md 4.3.
+//! Source: docs/design/testing.md#fuzzing.
 
 /// Reads the input as address, filter, cursor, message and record.
 ///

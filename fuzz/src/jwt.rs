@@ -3,7 +3,7 @@
 //! Owns: the rules of one provider.
 //! Never: signs; claims are also judged without a signature, which a fuzzer cannot make.
 //! Invariants: no panic; no token passes without keys; an identity has a name, time left and only mapped roles.
-//! Source: security.md section 16.
+//! Source: docs/design/security.md#tests.
 
 use crypto::jwt::{KeySet, Rules};
 

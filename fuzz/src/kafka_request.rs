@@ -3,7 +3,7 @@
 //! Owns: putting frames together from the input.
 //! Never: checks responses; the session's own tests do.
 //! Invariants: as `kafka_stream`.
-//! Source: kafka.md 1.1, 2.1.
+//! Source: docs/design/kafka.md#versions, docs/design/kafka.md#codec.
 
 use crate::kafka_stream::Connection;
 

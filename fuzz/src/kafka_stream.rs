@@ -3,7 +3,7 @@
 //! Owns: the promises of a session about arbitrary bytes, and the connection both Kafka targets use.
 //! Never: knows how a request is encoded.
 //! Invariants: no panic; a reply to every command is accepted; nothing is read after an error.
-//! Source: kafka.md 4.1, 4.2, reliability.md 4.3.
+//! Source: docs/design/kafka.md#connections, docs/design/testing.md#fuzzing.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! Owns: one module per target with a `run` that panics when a promise is broken.
 //! Never: links a fuzzer; performs I/O.
 //! Invariants: a run depends on its input only.
-//! Source: reliability.md 4.3.
+//! Source: docs/design/testing.md#fuzzing.
 #![forbid(unsafe_code)]
 
 pub mod audit_log;

@@ -3,7 +3,7 @@
 //! Owns: the frames around the messages that `sasl` judges.
 //! Never: lets anybody in without a right proof.
 //! Invariants: no panic; no command of a stranger but tokens.
-//! Source: kafka.md 4.11, reliability.md 4.3.
+//! Source: docs/design/security.md#authentication, docs/design/testing.md#fuzzing.
 
 use api::login::Mechanism;
 use api::{ChunkSink, Command, CommandSink, LoginCommand, LoginReply};

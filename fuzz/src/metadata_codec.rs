@@ -3,7 +3,7 @@
 //! Owns: the promises of `broker::metadata::codec` and of the state machine about arbitrary bytes.
 //! Never: judges a result.
 //! Invariants: no panic; what decodes encodes to something that decodes to the same; whatever decodes can be applied.
-//! Source: reliability.md 4.3.
+//! Source: docs/design/testing.md#fuzzing.
 
 use broker::metadata::codec::{decode_command, decode_image, encode_command, encode_image};
 use broker::metadata::{Image, MetadataCommand, StateMachine};

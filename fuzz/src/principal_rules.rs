@@ -3,7 +3,7 @@
 //! Owns: the promises of both parsers about arbitrary bytes.
 //! Never: verifies a signature: a stranger's certificate is parsed for the log without one.
 //! Invariants: a user name is never empty and has no control character; `DEFAULT` gives the subject unchanged.
-//! Source: security.md section 16.
+//! Source: docs/design/security.md#tests.
 
 use tls::{Certificate, Rules};
 

@@ -3,7 +3,7 @@
 //! Owns: the promises of `restore` and the decoders below it about arbitrary bytes.
 //! Never: writes a file.
 //! Invariants: no panic; what a decoder accepts, it encodes to what it accepts again.
-//! Source: reliability.md 1.12, 4.3.
+//! Source: docs/design/metadata.md#raft, docs/design/testing.md#fuzzing.
 
 use raft_host::hard_state::{HardState, Identity};
 use raft_host::{Files, Snapshot, Write, bootstrap, restore};

@@ -3,7 +3,7 @@
 //! Owns: the promises of `RaftHost::step` about arbitrary bytes.
 //! Never: completes a write that the node did not plan.
 //! Invariants: no panic and no end of the process, whatever a peer says; a refused message changes nothing visible.
-//! Source: reliability.md 1.12, 4.3.
+//! Source: docs/design/metadata.md#raft, docs/design/testing.md#fuzzing.
 
 use raft_host::hard_state::Identity;
 use raft_host::{Files, HostConfig, RaftHost, Write, bootstrap, restore};

@@ -3,7 +3,8 @@
 //! Owns: choosing a directory and the damage from the input.
 //! Never: has an oracle of its own: it is that of the tests of `storage`, from the same files.
 //! Invariants: the same input is the same case; a directory is built once.
-//! Source: reliability.md 2.4 to 2.6, 3.6.
+//! Source: docs/design/recovery.md#verdicts, docs/design/recovery.md#steps, docs/design/recovery.md#damage,
+//! docs/design/testing.md#simulation.
 
 #[path = "../../storage/tests/it/kit/evidence.rs"]
 pub(crate) mod evidence;

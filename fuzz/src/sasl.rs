@@ -3,7 +3,7 @@
 //! Owns: a broker with one user, whose password no input can know.
 //! Never: lets a client in.
 //! Invariants: no panic; no welcome; no wait without an end.
-//! Source: security.md section 16.
+//! Source: docs/design/security.md#tests.
 
 use std::net::IpAddr;
 use std::time::Duration;

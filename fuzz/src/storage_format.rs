@@ -3,7 +3,7 @@
 //! Owns: the promises of `storage::format` about arbitrary bytes.
 //! Never: touches a disk.
 //! Invariants: no panic; no kind is taken for another; what a header decodes to, it encodes to again.
-//! Source: reliability.md 2.2, 4.3, I11.
+//! Source: docs/design/storage.md#layout, docs/design/testing.md#fuzzing, docs/design/storage.md#invariants (I11).
 
 use std::hint::black_box;
 

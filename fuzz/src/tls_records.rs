@@ -3,7 +3,7 @@
 //! Owns: a client that can send any record, and the shell's part of the conversation.
 //! Never: depends on the keys, which differ from run to run.
 //! Invariants: the session does not panic, keeps one unfinished record at most, and gives a stranger no command.
-//! Source: security.md section 16.
+//! Source: docs/design/security.md#tests.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;

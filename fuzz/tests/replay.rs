@@ -3,7 +3,7 @@
 //! Owns: the walk over `corpus/`.
 //! Never: needs a fuzzer or the nightly compiler.
 //! Invariants: every folder of `corpus/` belongs to a target.
-//! Source: reliability.md 4.3.
+//! Source: docs/design/testing.md#fuzzing.
 
 use std::fs;
 use std::path::Path;

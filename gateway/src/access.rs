@@ -3,7 +3,7 @@
 //! Owns: the order of the checks: connection, credential, login, rights.
 //! Never: checks a password or evaluates an ACL itself; the broker does both (V2).
 //! Invariants: an operation reaches the cores and the gateway's memory only through a [`Visitor`].
-//! Source: security.md sections 5, 6 and 8; ADR-0026.
+//! Source: docs/design/security.md#authentication, docs/design/security.md#authorization, docs/design/security.md#limits; ADR-0026.
 
 mod auditing;
 pub(crate) mod credential;

@@ -3,7 +3,7 @@
 //! Owns: rules, what fires, what was told to whom; all of it as data over HTTP.
 //! Never: tells a sink the same twice within four hours; keeps a secret: sinks name where it lies.
 //! Invariants: rules and sinks outlive the process; what fires is judged anew after a start.
-//! Source: gateway.md section 7.
+//! Source: docs/design/gateway.md#health-and-alerts.
 
 mod deliver;
 mod judge;

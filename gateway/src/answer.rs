@@ -3,7 +3,7 @@
 //! Owns: bodies, security headers, problems as `application/problem+json`.
 //! Never: serves anything that came from a client as something that a browser runs.
 //! Invariants: no answer may be framed, sniffed, or read by a page of another site.
-//! Source: RFC 9457, gateway.md section 3.
+//! Source: RFC 9457, docs/design/gateway.md#http.
 
 use std::convert::Infallible;
 use std::pin::Pin;

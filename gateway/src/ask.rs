@@ -3,7 +3,7 @@
 //! Owns: names in the path, parameters, the body.
 //! Never: knows how it came: over HTTP or through a socket.
 //! Invariants: parameters are those that the path has.
-//! Source: gateway.md section 1.
+//! Source: docs/design/gateway.md#structure.
 
 use std::rc::Rc;
 

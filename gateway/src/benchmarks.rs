@@ -3,7 +3,7 @@
 //! Owns: `/v1/benchmarks`, the newest of them with what they measured.
 //! Never: makes load within the broker; runs two at a time.
 //! Invariants: a process that was started is ended and waited for, also when the broker stops.
-//! Source: gateway.md sections 3 and 8 (HS-7, HS-8).
+//! Source: docs/design/gateway.md#http, docs/design/gateway.md#console.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};

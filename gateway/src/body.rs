@@ -3,7 +3,7 @@
 //! Owns: the memory that all of them may take, the time that one may take.
 //! Never: reads more than was reserved.
 //! Invariants: what was reserved is free again when its request was answered or given up.
-//! Source: gateway.md section 3, architecture.md A9.
+//! Source: docs/design/gateway.md#http, ARCHITECTURE.md#invariants (A9).
 
 use std::pin::Pin;
 use std::rc::Rc;

@@ -3,7 +3,7 @@
 //! Owns: `/v1/cluster` and `/v1/cores`.
 //! Never: asks a core.
 //! Invariants: names of values are those of the metrics, without the prefix that all have.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 use std::time::Duration;
 

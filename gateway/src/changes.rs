@@ -3,7 +3,7 @@
 //! Owns: the newest changes, how each is undone, changes that wait so that they can still be called off.
 //! Never: promises more than it keeps: a stop of the broker forgets what could be undone, and what waits does not happen.
 //! Invariants: a change is undone once at most.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

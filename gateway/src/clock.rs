@@ -3,7 +3,7 @@
 //! Owns: its only readings of time.
 //! Never: used by a data core.
 //! Invariants: none.
-//! Source: style.md rule 19.
+//! Source: docs/design/style.md#rules (rule 19).
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 

@@ -3,7 +3,7 @@
 //! Owns: entries as data, changes of them.
 //! Never: shows a secret; changes what holds from the next start on.
 //! Invariants: each entry says where its value comes from.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 //! Owns: its time limits, its end at a stop.
 //! Never: reads more of a request than its bound.
 //! Invariants: a client that sends nothing, or slowly, has its place for ten seconds at most.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 use std::convert::Infallible;
 use std::pin::pin;

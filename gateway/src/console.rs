@@ -3,7 +3,7 @@
 //! Owns: which paths are pages of the console, the files behind them.
 //! Never: serves what a client stored.
 //! Invariants: links in the pages are relative, so that a proxy may put them below a path of its own.
-//! Source: gateway.md section 8, ADR-0017.
+//! Source: docs/design/gateway.md#console, ADR-0017.
 
 use std::io::Read;
 

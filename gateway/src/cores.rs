@@ -3,7 +3,7 @@
 //! Owns: which answer belongs to which question, how long an answer may take.
 //! Never: lets a core wait; asks again by itself.
 //! Invariants: a question whose asker is gone is forgotten, and a fetch of his that waits is called back.
-//! Source: gateway.md section 1.
+//! Source: docs/design/gateway.md#structure.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

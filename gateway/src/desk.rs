@@ -3,7 +3,7 @@
 //! Owns: configuration, state of the broker, kept events, counts of connections and requests.
 //! Never: leaves its thread.
 //! Invariants: nothing is borrowed from a cell while a client is waited for.
-//! Source: gateway.md section 1.
+//! Source: docs/design/gateway.md#structure.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::net::Ipv4Addr;

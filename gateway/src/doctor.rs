@@ -3,7 +3,7 @@
 //! Owns: `/v1/doctor`, the bundle.
 //! Never: lets records, keys or secrets leave; the bundle has names, numbers and the log.
 //! Invariants: what takes long is done on a helper thread.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 use std::sync::Arc;
 

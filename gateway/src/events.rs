@@ -3,7 +3,7 @@
 //! Owns: the last thousand, and which of them somebody wants.
 //! Never: reads the log's text: events come as data, whatever the log looks like.
 //! Invariants: oldest first.
-//! Source: gateway.md sections 3 and 7.
+//! Source: docs/design/gateway.md#http, docs/design/gateway.md#health-and-alerts.
 
 use std::collections::VecDeque;
 

@@ -3,7 +3,7 @@
 //! Owns: [`read`], for the fuzzer.
 //! Never: part of an answer.
 //! Invariants: see the assertions.
-//! Source: reliability.md 4.3.
+//! Source: docs/design/testing.md#fuzzing.
 
 use std::str::from_utf8;
 

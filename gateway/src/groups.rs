@@ -3,7 +3,7 @@
 //! Owns: groups and their lag as data.
 //! Never: shows 0 for what is not known.
 //! Invariants: the lag of a group is the sum over its partitions; its time is that of the partition furthest behind.
-//! Source: gateway.md sections 2 and 3.
+//! Source: docs/design/gateway.md#meters, docs/design/gateway.md#http.
 
 pub(crate) mod lag;
 pub(crate) mod moving;

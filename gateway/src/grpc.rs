@@ -3,7 +3,7 @@
 //! Owns: messages in protobuf, to and from those of HTTP.
 //! Never: has an operation of its own: it asks those of HTTP, so that all doors agree.
 //! Invariants: tonic's futures may change threads, ours may not: calls come through a channel.
-//! Source: gateway.md section 5; grpc/grpc doc/PROTOCOL-HTTP2.md.
+//! Source: docs/design/gateway.md#grpc; grpc/grpc doc/PROTOCOL-HTTP2.md.
 
 mod messages;
 pub(crate) mod metered;

@@ -3,7 +3,7 @@
 //! Owns: bounds of a request, names under which the broker may be asked, requests that a page of another site sends.
 //! Never: lets a browser do something for a page that is not the broker's own.
 //! Invariants: judged before anything else looks at the request.
-//! Source: gateway.md section 3; Fetch Metadata (W3C); CVE-2018-5702 shows what a rebound name can do.
+//! Source: docs/design/gateway.md#http; Fetch Metadata (W3C); CVE-2018-5702 shows what a rebound name can do.
 
 use std::net::IpAddr;
 

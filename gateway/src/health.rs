@@ -3,7 +3,7 @@
 //! Owns: the checks, each with what was found and what to do.
 //! Never: waits for a core to find out how it is.
 //! Invariants: `live` fails only if a restart would help.
-//! Source: gateway.md section 7; Kubernetes' probes.
+//! Source: docs/design/gateway.md#health-and-alerts; Kubernetes' probes.
 
 use std::time::Duration;
 

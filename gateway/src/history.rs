@@ -3,7 +3,7 @@
 //! Owns: series of the broker, of topics and of groups; how long and how finely each is kept.
 //! Never: asks a core: whoever has new values brings them.
 //! Invariants: all series have the same steps; a time without a value is a gap, not zero.
-//! Source: gateway.md section 2.
+//! Source: docs/design/gateway.md#meters.
 
 mod answers;
 mod heat;

@@ -3,7 +3,7 @@
 //! Owns: `deploy/grafana/*.json` and `deploy/prometheus/rules.yml`, made from the table of metrics.
 //! Never: names a metric that the table does not have.
 //! Invariants: a test compares the files with what is made here.
-//! Source: gateway.md section 6.
+//! Source: docs/design/gateway.md#metrics.
 
 mod dashboard;
 mod rules;

@@ -3,7 +3,8 @@
 //! Owns: one thread, which yields to every other, with a runtime of its own; the HTTP port.
 //! Never: runs on a data core, waits for one, or keeps one waiting; parses a record.
 //! Invariants: whoever asks gets an answer from the moment the data directory is locked until the process ends.
-//! Source: gateway.md sections 1, 3, 6 and 7.
+//! Source: docs/design/gateway.md#structure, docs/design/gateway.md#http, docs/design/gateway.md#metrics,
+//! docs/design/gateway.md#health-and-alerts.
 #![forbid(unsafe_code)]
 
 mod access;

@@ -3,7 +3,7 @@
 //! Owns: what `q`, `sort`, `limit` and `page` mean, and the frame of the answer.
 //! Never: leaves out that there is more than is shown.
 //! Invariants: rows that are equal in the chosen column are in the order of their names.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 use std::cmp::Ordering;
 

@@ -3,7 +3,7 @@
 //! Owns: which values become one, the table as a page of the documentation.
 //! Never: asks a core: their cells are read where they are.
 //! Invariants: metrics come in the order of the table; those that know no core are one value.
-//! Source: gateway.md section 6.
+//! Source: docs/design/gateway.md#metrics.
 
 mod reference;
 mod surveyed;

@@ -3,7 +3,7 @@
 //! Owns: the document.
 //! Never: differs from the paths that are served: a test compares them.
 //! Invariants: a change that breaks clients needs another path than `/v1`.
-//! Source: OpenAPI 3.1; gateway.md section 3.
+//! Source: OpenAPI 3.1; docs/design/gateway.md#http.
 
 use crate::answer::{Answer, JSON};
 

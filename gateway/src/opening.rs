@@ -3,7 +3,7 @@
 //! Owns: telling HTTP from TLS and from Kafka's protocol; the line that such a client and the log get.
 //! Never: takes bytes from the connection of a client that speaks HTTP.
 //! Invariants: none.
-//! Source: RFC 8446 section 5.1, Kafka's request header, features.md 3.2 point 8.
+//! Source: RFC 8446 section 5.1, Kafka's request header, docs/design/interface.md#errors.
 
 use std::io;
 use std::time::Duration;

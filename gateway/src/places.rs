@@ -3,7 +3,7 @@
 //! Owns: asking for the offset of a position.
 //! Never: gives an offset below the first or above the next record.
 //! Invariants: none.
-//! Source: gateway.md section 4, features.md 3.2 point 5.
+//! Source: docs/design/gateway.md#records, docs/design/interface.md#commands.
 
 use api::metadata::TopicKey;
 use api::partition::{Isolation, ListOffset, OffsetQuery};

@@ -3,7 +3,7 @@
 //! Owns: the form of a record as data, one batch per partition, cursors.
 //! Never: keeps a reader's place: the cursor in the answer is all there is.
 //! Invariants: what was read can be written again as it is; a cursor shows every record once.
-//! Source: gateway.md section 4.
+//! Source: docs/design/gateway.md#records.
 
 mod filter;
 mod following;

@@ -3,7 +3,7 @@
 //! Owns: the order in which a request is judged and answered.
 //! Never: answers a request that the guard refused, or reads a body before login and rights were judged.
 //! Invariants: whatever goes wrong is answered as a problem.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 mod table;
 

@@ -3,7 +3,8 @@
 //! Owns: `/v1/me` and `/v1/session`; the frame of the lists.
 //! Never: keeps users or rights of its own: it sends the commands that Kafka's APIs send.
 //! Invariants: a secret is in one answer only, the one to the request that made it.
-//! Source: security.md sections 5, 6, 9 and 16.
+//! Source: docs/design/security.md#authentication, docs/design/security.md#authorization, docs/design/security.md#audit,
+//! docs/design/security.md#tests.
 
 pub(crate) mod acls;
 pub(crate) mod audit;

@@ -3,7 +3,7 @@
 //! Owns: the loop of the thread, what connections in progress get at a stop.
 //! Never: ends because of a client or a lack of descriptors.
 //! Invariants: new clients are answered until the process ends, also during a stop.
-//! Source: gateway.md sections 1 and 3.
+//! Source: docs/design/gateway.md#structure, docs/design/gateway.md#http.
 
 use std::net::IpAddr;
 use std::rc::Rc;

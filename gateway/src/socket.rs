@@ -3,7 +3,7 @@
 //! Owns: conversations in JSON: records against credit, commits, writes, values that are watched.
 //! Never: sends more records than the client granted; has an operation of its own: it asks those of HTTP.
 //! Invariants: every answer carries the number of its question; a subscription ends with `done` or a problem.
-//! Source: gateway.md sections 4 and 5; RFC 6455.
+//! Source: docs/design/gateway.md#records, docs/design/gateway.md#grpc; RFC 6455.
 
 mod subscription;
 

@@ -3,7 +3,7 @@
 //! Owns: the thread `rapidmq-gateway`, its runtime and its rank.
 //! Never: ends the broker because it could not start.
 //! Invariants: the thread is gone when [`Gateway`] is.
-//! Source: gateway.md sections 0 and 1.
+//! Source: docs/design/gateway.md#structure.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};

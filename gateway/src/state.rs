@@ -3,7 +3,7 @@
 //! Owns: how far the start is, what serves, the newest metadata, whether a stop is under way.
 //! Never: makes whoever tells it something wait.
 //! Invariants: the phase only moves forward.
-//! Source: gateway.md sections 1 and 7.
+//! Source: docs/design/gateway.md#structure, docs/design/gateway.md#health-and-alerts.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU16, Ordering};

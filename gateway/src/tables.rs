@@ -3,7 +3,7 @@
 //! Owns: the newest survey, rates since the one before.
 //! Never: asks a core more often than once a second, however many clients look.
 //! Invariants: what a core did not tell is unknown, not zero.
-//! Source: gateway.md section 2.
+//! Source: docs/design/gateway.md#meters.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

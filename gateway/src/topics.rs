@@ -3,7 +3,7 @@
 //! Owns: the form of topics, partitions and configurations as data.
 //! Never: decides what is allowed; the broker refuses what is not.
 //! Invariants: with `dry_run=true` nothing changes, and the answer is what would.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 pub(crate) mod purge;
 

@@ -3,7 +3,7 @@
 //! Owns: their form in OTLP, sending them.
 //! Never: follows every request: only those that the history keeps.
 //! Invariants: a collector that does not answer costs a helper thread some seconds, and nobody else anything.
-//! Source: OTLP 1.5 over HTTP with JSON; gateway.md section 7.
+//! Source: OTLP 1.5 over HTTP with JSON; docs/design/gateway.md#health-and-alerts.
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! Owns: how much memory they may have together.
 //! Never: breaks an answer off that has begun.
 //! Invariants: bytes count until the last of them was handed to the kernel, or the client is gone.
-//! Source: architecture.md A9.
+//! Source: ARCHITECTURE.md#invariants (A9).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -4,7 +4,7 @@
 //! here so that records are neither copied nor re-framed; what `kafka-wire` refuses and Kafka reads.
 //! Never: decides what a message means; handlers do.
 //! Invariants: decoding is bounded by [`limits`](crate::limits); bytes after a body are tolerated, as Kafka does.
-//! Source: kafka.md section 2, ADR-8.
+//! Source: docs/design/kafka.md#codec, ADR-0008.
 
 pub(crate) mod fetch;
 mod layout;

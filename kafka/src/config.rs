@@ -3,7 +3,7 @@
 //! Owns: [`KafkaConfig`].
 //! Never: holds what the broker decides while it runs (defaults of topics, groups).
 //! Invariants: every value is at most its ceiling in `model::limits`.
-//! Source: kafka.md appendix A.
+//! Source: docs/design/kafka.md#configs.
 
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@
 //! Never: compiled into the product.
 //! Invariants: responses are decoded by `kafka-wire` to their last byte, and by `kafka-protocol` where it
 //! knows the version.
-//! Source: style.md rule 31.
+//! Source: docs/design/style.md#rules (rule 31).
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -1,9 +1,9 @@
 //! Errors of the alphabet as codes of the wire.
 //!
 //! Owns: the one mapping of every `api` error, and what old versions get instead.
-//! Never: answers an expected situation with `UNKNOWN_SERVER_ERROR` (kafka.md 4.16.3).
+//! Never: answers an expected situation with `UNKNOWN_SERVER_ERROR` (docs/design/kafka.md#errors).
 //! Invariants: exhaustive: a new error does not compile until it has a code.
-//! Source: kafka.md 3.2, section 4, appendix B.
+//! Source: docs/design/kafka.md#validation, docs/design/kafka.md#requests, docs/design/kafka.md#errors.
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: the length prefix, the request header, recognition of other protocols on this port.
 //! Never: looks at a body.
 //! Invariants: a frame that passes here is at most as long as its API allows.
-//! Source: kafka.md 2.1, 4.1; Kafka protocol guide, "Request and response headers".
+//! Source: docs/design/kafka.md#codec, docs/design/kafka.md#connections; Kafka protocol guide, "Request and response headers".
 
 #[cfg(test)]
 mod tests;

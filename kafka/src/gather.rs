@@ -4,7 +4,7 @@
 //! shapes nearly every API has: one command, or one per element.
 //! Never: knows what an API means.
 //! Invariants: a ticket names one command of one request; a request is answered once.
-//! Source: architecture.md section 5, kafka.md 4.2.
+//! Source: docs/design/runtime.md#contracts, docs/design/kafka.md#connections.
 
 use api::{Command, CommandSink, ConnectionContext, Reply, SessionError, Ticket};
 use bytes::Bytes;

@@ -3,7 +3,7 @@
 //! Owns: dispatch.
 //! Never: keeps anything between requests.
 //! Invariants: every element of a request is answered, found or not, in the order asked for.
-//! Source: kafka.md section 4.
+//! Source: docs/design/kafka.md#requests.
 
 mod acls;
 mod add_offsets_to_txn;

@@ -4,7 +4,7 @@
 //! Never: performs I/O, keeps broker state, knows another crate than `api` and `model`.
 //! Invariants: bytes of a client never panic and never allocate beyond a named bound; responses leave
 //! in request order; wire sentinels end here.
-//! Source: kafka.md, architecture.md section 6, ADR-8.
+//! Source: docs/design/kafka.md#requests, ARCHITECTURE.md#produce, ADR-0008.
 #![forbid(unsafe_code)]
 
 mod codec;

@@ -3,7 +3,7 @@
 //! Owns: the numbers, with unit and reason, that bound what one client can make a session hold.
 //! Never: repeats a bound of `model::limits`.
 //! Invariants: every count that a client chooses has a ceiling here or there.
-//! Source: architecture.md A9, kafka.md 2.3.
+//! Source: ARCHITECTURE.md#invariants (A9), docs/design/kafka.md#codec.
 
 /// Bytes of a request that carries per-partition or per-member payloads but no records.
 ///

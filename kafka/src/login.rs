@@ -3,7 +3,7 @@
 //! Owns: which requests are taken without a valid login, both forms of its tokens, its bounds.
 //! Never: reads a token; lets a request through to the protocol before a login or after its end.
 //! Invariants: one step at a time; answers keep the order of the requests; a renewal keeps mechanism and user.
-//! Source: kafka.md 4.11; KIP-43, KIP-152, KIP-368.
+//! Source: docs/design/security.md#authentication; KIP-43, KIP-152, KIP-368.
 
 #[cfg(test)]
 mod tests;

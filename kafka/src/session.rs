@@ -4,7 +4,7 @@
 //! Never: knows an API; `handlers` do.
 //! Invariants: responses leave in the order of their requests; one long poll runs at a time; nothing is
 //! read after a protocol violation.
-//! Source: kafka.md 4.1, 4.2.
+//! Source: docs/design/kafka.md#connections.
 
 mod slots;
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Owns: what its client is charged to; until when it is not read.
 //! Never: holds back a response: it leaves at once and says how long its client has to wait.
 //! Invariants: while there is no quota nothing is kept here; a response that leaves while the connection waits says so.
-//! Source: kafka.md 4.14; KIP-13, KIP-124, KIP-219.
+//! Source: docs/design/kafka.md#quotas; KIP-13, KIP-124, KIP-219.
 
 #[cfg(test)]
 pub(crate) mod tests;

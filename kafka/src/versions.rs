@@ -1,9 +1,9 @@
 //! Which APIs and versions are spoken: one table.
 //!
 //! Owns: [`TABLE`], the source of `ApiVersions`, of dispatch and of `docs/kafka-compatibility.md`.
-//! Never: lists an API whose semantics are not complete (kafka.md 1.2, 6).
+//! Never: lists an API whose semantics are not complete (docs/design/kafka.md#versions).
 //! Invariants: keys rise; every served version is advertised; only Produce is advertised below what is served.
-//! Source: kafka.md 1.1, 1.2; KIP-35, KIP-482, KIP-896.
+//! Source: docs/design/kafka.md#versions; KIP-35, KIP-482, KIP-896.
 
 #[cfg(test)]
 mod tests;

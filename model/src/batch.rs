@@ -4,7 +4,7 @@
 //! Never: re-encodes a batch that a client sent unless its topic wants another codec; only base offset, leader epoch and, for
 //! log-append time, attributes, max timestamp and CRC are stamped in place.
 //! Invariants: no panic, no unbounded allocation on any input (A12).
-//! Source: KIP-98, kafka.md section 3.
+//! Source: KIP-98, docs/design/kafka.md#record-batches.
 
 pub mod builder;
 pub mod codec;

@@ -3,7 +3,7 @@
 //! Owns: the closed list of fatal reasons and their exit codes.
 //! Never: ends the process; the shells do.
 //! Invariants: every reason has its own exit code, 70 or above, so that a supervisor can tell them apart.
-//! Source: architecture.md A10, reliability.md 2.7.
+//! Source: ARCHITECTURE.md#invariants (A10), docs/design/storage.md#disk-failures.
 
 /// Why this process cannot go on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

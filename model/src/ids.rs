@@ -3,7 +3,7 @@
 //! Owns: every name by which the broker refers to a thing.
 //! Never: generates random identifiers; whoever creates one passes the bytes in.
 //! Invariants: identifiers are plain values, ordered, hashable, and not interchangeable.
-//! Source: style.md glossary, KIP-516 (topic ids).
+//! Source: docs/design/glossary.md#topics-and-records, KIP-516 (topic ids).
 
 use std::fmt;
 

@@ -3,7 +3,7 @@
 //! Owns: identifiers, offsets, epochs, units, time as a value, limits, seeded randomness, record batch v2, cells for metrics.
 //! Never: reads a clock, performs I/O, keeps state of a broker.
 //! Invariants: newtypes do not deref; every bound has a name in [`limits`].
-//! Source: architecture.md section 3, KIP-98 (record batch v2), KIP-101 (leader epochs).
+//! Source: ARCHITECTURE.md#folders, KIP-98 (record batch v2), KIP-101 (leader epochs).
 #![forbid(unsafe_code)]
 
 pub mod batch;

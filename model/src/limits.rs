@@ -3,7 +3,7 @@
 //! Owns: the numbers that bound memory, counts and sizes.
 //! Never: depends on configuration; configurable limits have their default and their ceiling here.
 //! Invariants: related bounds are tied by compile-time assertions.
-//! Source: architecture.md A9, reliability.md 4.2, kafka.md appendix A.
+//! Source: ARCHITECTURE.md#invariants (A9), docs/design/runtime.md#limits, docs/design/kafka.md#configs.
 
 /// Bytes of one request frame after its length prefix. Kafka's `socket.request.max.bytes`.
 pub const FRAME_BYTES_MAX: usize = 100 * 1024 * 1024;
@@ -17,7 +17,7 @@ pub const BATCH_BYTES_DEFAULT: u32 = 1_048_588;
 /// Bytes of one record batch, whatever `max.message.bytes` says: what a frame can carry.
 pub const BATCH_BYTES_MAX: u32 = 100 * 1024 * 1024;
 
-/// Bytes a batch may decompress to: bounds bombs. reliability.md 4.2.
+/// Bytes a batch may decompress to: bounds bombs. docs/design/runtime.md#limits.
 pub const DECOMPRESSED_BYTES_MAX: usize = 128 * 1024 * 1024;
 
 /// Bytes of records that are packed again because their topic wants another codec: a data core does it between other
@@ -28,25 +28,25 @@ pub const REPACKED_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Records in one batch; more than a 100 MiB batch of the smallest records would hold sensibly.
 pub const BATCH_RECORDS_MAX: u32 = 10_000_000;
 
-/// Requests of one connection that may be unanswered; further bytes are not read. reliability.md 4.2.
+/// Requests of one connection that may be unanswered; further bytes are not read. docs/design/runtime.md#limits.
 pub const CONNECTION_REQUESTS_MAX: usize = 100;
 
 /// Bytes of one Fetch answer. Kafka's `fetch.max.bytes`.
 pub const FETCH_BYTES_MAX: u32 = 55 * 1024 * 1024;
 
-/// Connections one data core accepts. reliability.md 4.2 has 20,000 per broker.
+/// Connections one data core accepts.
 pub const CONNECTIONS_PER_SHARD_MAX: usize = 20_000;
 
-/// Appends at most this large go to the journal, larger ones straight to the segment. reliability.md 2.2.
+/// Appends at most this large go to the journal, larger ones straight to the segment. docs/design/storage.md#layout.
 pub const JOURNAL_APPEND_BYTES_MAX: usize = 32 * 1024;
 
-/// A partition's tail buffer is written to its segment at this size at the latest. reliability.md 2.2.
+/// A partition's tail buffer is written to its segment at this size at the latest. docs/design/storage.md#layout.
 pub const TAIL_FLUSH_BYTES: usize = 256 * 1024;
 
-/// Alignment of every direct write: the block that is written exactly once. reliability.md 2.2.
+/// Alignment of every direct write: the block that is written exactly once. docs/design/storage.md#layout.
 pub const BLOCK_BYTES: usize = 4096;
 
-/// Durable groups in flight per core. Two gain 20 to 32 % over one, four gain nothing (performance.md 2).
+/// Durable groups in flight per core. Two gain 20 to 32 % over one, four gain nothing (docs/performance-method.md#rulers).
 pub const GROUPS_INFLIGHT_MAX: usize = 2;
 
 /// Partitions of one topic. Keeps one Metadata answer below the frame limit.
@@ -55,7 +55,7 @@ pub const PARTITIONS_PER_TOPIC_MAX: u32 = 100_000;
 /// Topics in the cluster's metadata.
 pub const TOPICS_MAX: usize = 200_000;
 
-/// Bytes of a topic name.  spec: kafka.md 4.6
+/// Bytes of a topic name.  spec: docs/design/kafka.md#topics
 pub const TOPIC_NAME_BYTES_MAX: usize = 249;
 
 /// Producers remembered per partition before the longest idle is forgotten.
@@ -88,7 +88,7 @@ pub const SUBTOPOLOGY_ID_BYTES_MAX: usize = 64;
 /// which counts the characters of Java in spite of its name.
 pub const OFFSET_METADATA_UNITS_MAX: usize = 4_096;
 
-/// Producer ids handed to a broker in one metadata command. reliability.md 1.11.
+/// Producer ids handed to a broker in one metadata command. docs/design/metadata.md#state-machine.
 pub const PRODUCER_ID_BLOCK: u64 = 1_000;
 
 /// Work of one round of the pump.
@@ -119,7 +119,7 @@ pub mod guest {
     pub const SURVEY_COMMITS_MAX: usize = 1_024;
 }
 
-/// What a client may take of the HTTP thread. gateway.md 3.
+/// What a client may take of the HTTP thread. docs/design/gateway.md#http.
 pub mod http {
     use std::time::Duration;
 

@@ -4,7 +4,7 @@
 //! Never: locks, waits, allocates while it counts (but for the first value under a new name), or reads a clock.
 //! Invariants: a cell has one writer, so that an addition needs no locked instruction; a reader sees some value that the cell
 //! had, never a torn one; cells of one thread may be read at slightly different moments.
-//! Source: gateway.md 2 and 6.
+//! Source: docs/design/gateway.md#meters, docs/design/gateway.md#metrics.
 
 mod durations;
 mod slow;

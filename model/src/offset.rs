@@ -3,7 +3,7 @@
 //! Owns: [`Offset`], [`LeaderEpoch`], [`Position`].
 //! Never: holds wire sentinels; `-1` and `-2` become `Option` or an enum in `kafka`.
 //! Invariants: offsets fit an `i64`; ranges are half-open, inclusive ends are called `last`.
-//! Source: style.md rules 7, 8; KIP-101.
+//! Source: docs/design/style.md#rules (rules 7, 8); KIP-101.
 
 use std::fmt;
 

@@ -3,7 +3,7 @@
 //! Owns: the choice by key.
 //! Never: remembers records; whoever writes without keys counts them.
 //! Invariants: a key goes to the same partition as with the Java client (murmur2).
-//! Source: `DefaultPartitioner` of Kafka's Java client; kafka.md 3.1.
+//! Source: `DefaultPartitioner` of Kafka's Java client; docs/design/kafka.md#record-batches.
 
 /// Chooses a partition: murmur2 of the key as the Java client does, else `fallback`.
 #[must_use]

@@ -4,7 +4,7 @@
 //! Never: used for few numbers, or for such that lie far from each other: a page that holds one value takes memory for 256.
 //! Invariants: a page without a value is given back; any number, also one from a damaged disk, costs one page and 1 MiB of
 //! places at most.
-//! Source: performance.md P15: a hash map of ten thousand entries costs two reads of memory that is in no cache, a page of
+//! Source: docs/performance.md#all-numbers (P15): a hash map of ten thousand entries costs two reads of memory that is in no cache, a page of
 //! this one at most.
 
 use std::marker::PhantomData;

@@ -3,7 +3,7 @@
 //! Owns: [`Instant`] (monotonic), [`Timestamp`] (wall clock), [`Now`] (both, read once per round).
 //! Never: reads a clock; shells do and pass the value in.
 //! Invariants: nothing safety-critical depends on either (A11).
-//! Source: architecture.md A11.
+//! Source: ARCHITECTURE.md#invariants (A11).
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! Owns: the [`transitions!`](macro@crate::transitions) macro.
 //! Never: holds state itself.
 //! Invariants: a move that is not in the table cannot be made.
-//! Source: style.md 6.2.
+//! Source: docs/design/style.md#rules.
 
 /// Declares an enum whose moves are listed; `can_become` looks, `become_next` moves or panics.
 #[macro_export]

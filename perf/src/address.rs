@@ -3,7 +3,7 @@
 //! Owns: [`Address`], and the contracts by which the command line adds TLS and a login.
 //! Never: knows a certificate or a password.
 //! Invariants: a broker that the metadata names is reached in the same way as the first one.
-//! Source: performance.md section 5; ADR-0024.
+//! Source: docs/performance-method.md#what-is-measured-and-how; ADR-0024.
 
 use std::cmp::Ordering;
 use std::fmt;

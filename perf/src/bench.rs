@@ -3,7 +3,7 @@
 //! Owns: [`bench()`], what `rapidmq bench` and every scenario call.
 //! Never: touches the server's process or files.
 //! Invariants: a report of a produce run has its books, unless nothing is acknowledged or the server is a ruler.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 //! Never: excuses a missing record.
 //! Invariants: with answered requests the logs grew by exactly the acknowledged records, or by more if requests
 //! were left unanswered or refused; by less is a loss.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 #[cfg(test)]
 mod tests;

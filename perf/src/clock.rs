@@ -3,7 +3,7 @@
 //! Owns: [`Clock`], sleeping until a time, the wall clock.
 //! Never: goes back.
 //! Invariants: all threads of a run share one start, so their times compare.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

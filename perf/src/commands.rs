@@ -3,7 +3,7 @@
 //! Owns: translation of arguments into the library's calls; what is printed.
 //! Never: measures anything itself.
 //! Invariants: a scenario that is not reached is printed like one that is.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 use std::fs;
 use std::net::TcpListener;

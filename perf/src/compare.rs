@@ -3,7 +3,7 @@
 //! Owns: [`Standing`]: medians, ratios.
 //! Never: runs anything.
 //! Invariants: the ratio is that of the medians, its range that of the single rounds.
-//! Source: performance.md sections 4 and 5.
+//! Source: docs/performance.md#all-numbers, docs/performance-method.md#what-is-measured-and-how.
 
 #[cfg(test)]
 mod tests;

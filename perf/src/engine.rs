@@ -3,7 +3,7 @@
 //! Owns: [`run`], the assignment of partitions to connections and of connections to threads.
 //! Never: decides what a number means; `report` and `books` do.
 //! Invariants: all threads share one clock and one window; a failed thread fails the run.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 mod assign;
 mod link;

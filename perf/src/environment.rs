@@ -3,7 +3,7 @@
 //! Owns: [`Environment`].
 //! Never: fails a run: what is not known is absent.
 //! Invariants: two runs of one build on one machine give the same facts, but for the time.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 use std::fs;
 use std::path::Path;

@@ -3,7 +3,7 @@
 //! Owns: [`BenchError`].
 //! Never: hides a broker's refusal behind a rate of zero.
 //! Invariants: every message names the thing that failed.
-//! Source: style.md (errors).
+//! Source: docs/design/style.md#rules (errors).
 
 use std::io;
 

@@ -3,7 +3,7 @@
 //! Owns: load over the Kafka protocol, latency histograms, rulers of device and network, scenarios, comparisons.
 //! Never: is part of the broker's data path; nothing of the broker depends on it.
 //! Invariants: latency counts from the intended send time; what was not answered is reported, not left out.
-//! Source: performance.md sections 4 and 5.
+//! Source: docs/performance.md#all-numbers, docs/performance-method.md#what-is-measured-and-how.
 
 pub mod address;
 pub mod bench;

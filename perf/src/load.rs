@@ -3,7 +3,7 @@
 //! Owns: [`Load`] and its bounds.
 //! Never: connects to anything.
 //! Invariants: a `Load` that passed `check` can be carried out by the engine.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

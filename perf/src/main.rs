@@ -3,7 +3,7 @@
 //! Owns: the command line of the measuring tools.
 //! Never: is shipped to users; `rapidmq bench` is.
 //! Invariants: exit code 0 only if the run was carried out and its books are in order.
-//! Source: performance.md sections 4 and 5.
+//! Source: docs/performance.md#all-numbers, docs/performance-method.md#what-is-measured-and-how.
 
 mod commands;
 

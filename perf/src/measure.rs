@@ -3,7 +3,7 @@
 //! Owns: [`Measured`]: histograms, counters, acknowledgements over time.
 //! Never: drops a slow request: what was due and not answered counts with the time it has waited so far.
 //! Invariants: only requests whose intended time lies in the window enter the histograms.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: [`Accounting`], the snapshots around a window; pinning.
 //! Never: guesses: what cannot be read is absent from the report.
 //! Invariants: both snapshots read the same counters in the same order.
-//! Source: performance.md section 5; proc(5), Documentation/block/stat.
+//! Source: docs/performance-method.md#what-is-measured-and-how; proc(5), Documentation/block/stat.
 
 #[cfg(test)]
 mod tests;

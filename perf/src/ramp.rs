@@ -4,7 +4,7 @@
 //! Never: calls a rate reached that was not answered; forgets what was measured when a step fails.
 //! Invariants: every step has the same load but for its rate; a peak is measured before every rate that is a share of
 //! it, with the same depth.
-//! Source: performance.md section 5; issue of the harness (goodput at twice the capacity).
+//! Source: docs/performance-method.md#what-is-measured-and-how (goodput at twice the capacity).
 
 use comfy_table::{Table, presets};
 use serde::Serialize;

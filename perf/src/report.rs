@@ -3,7 +3,7 @@
 //! Owns: [`RunReport`], percentiles, the text that people read; in `page` the same for a browser.
 //! Never: rounds in the JSON; leaves a bad sign out of the text.
 //! Invariants: histograms are written whole, so any percentile can be computed later.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 #[cfg(feature = "rig")]
 pub mod page;

@@ -3,7 +3,7 @@
 //! Owns: [`Subject`], [`Rig`], [`Running`].
 //! Never: ends a process that it did not start; uses a fixed port.
 //! Invariants: a started process is killed and waited for when its `Running` goes, whatever failed in between.
-//! Source: performance.md section 5, kafka.md 5.3.
+//! Source: docs/performance-method.md#what-is-measured-and-how, docs/design/testing.md#kafka-as-the-reference.
 
 pub mod drive;
 mod iggy;

@@ -4,7 +4,7 @@
 //! Never: shares code with the broker's shell: a ruler that had its faults would not show them.
 //! Invariants: a ruler that says durable has written with `RWF_DSYNC` into a prewritten file opened with `O_DIRECT`
 //! before it answers.
-//! Source: performance.md sections 2 and 5.
+//! Source: docs/performance-method.md#rulers, docs/performance-method.md#what-is-measured-and-how.
 
 pub mod cipher;
 pub mod device;

@@ -3,7 +3,7 @@
 //! Owns: the patterns, [`Step`], what follows from all steps ([`summary`]), both as table, CSV and page.
 //! Never: projects from fewer than three loads, or without the error of the fit.
 //! Invariants: every step is a closed loop, so its rate is what was answered.
-//! Source: gateway.md section 8 (HS-7, HS-8).
+//! Source: docs/design/gateway.md#console.
 
 #[cfg(test)]
 mod tests;

@@ -1,9 +1,9 @@
-//! Scenarios: one file per number of `performance.md`, what is loaded and what is compared with what.
+//! Scenarios: one file per number of `docs/performance.md`, what is loaded and what is compared with what.
 //!
 //! Owns: [`Scenario`], reading of `perf/scenarios/*.toml`.
 //! Never: contains a result.
 //! Invariants: a file that does not parse, or names an unknown key, is an error with its path.
-//! Source: performance.md section 4.
+//! Source: docs/performance.md#all-numbers.
 
 #[cfg(test)]
 mod tests;
@@ -37,7 +37,7 @@ pub enum Driver {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Scenario {
-    /// As in `performance.md`, for example `P3`.
+    /// As in `docs/performance.md`, for example `P3`.
     pub number: String,
     /// One line.
     pub title: String,

@@ -3,7 +3,7 @@
 //! Owns: [`Arrivals`], the intended send times of one connection.
 //! Never: looks at a clock or at answers: an open loop does not wait for the broker.
 //! Invariants: times of one connection never fall; a queue of overdue requests is a single number.
-//! Source: performance.md section 5 (no coordinated omission).
+//! Source: docs/performance-method.md#what-is-measured-and-how (no coordinated omission).
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: [`Control`], a blocking connection with the full Kafka codec.
 //! Never: is used while the load runs.
 //! Invariants: one request in flight; every refusal is an error with its code.
-//! Source: kafka.md 4.6, 4.7.
+//! Source: docs/design/kafka.md#topics, docs/design/kafka.md#offset-lookup.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};

@@ -3,7 +3,7 @@
 //! Owns: templates of frames, reading of answers, the buffers of a connection.
 //! Never: sets topics up; `setup` does, with the full codec.
 //! Invariants: an answer is read within its bounds or refused; nothing is allocated per request.
-//! Source: Kafka protocol (KIP-896 keeps these versions), kafka.md 2.1.
+//! Source: Kafka protocol (KIP-896 keeps these versions), docs/design/kafka.md#codec.
 
 pub mod fetch;
 pub mod inbox;

@@ -3,7 +3,7 @@
 //! Owns: [`Entry`] and its bytes.
 //! Never: carries membership changes: the voters of a cluster are fixed so far, so such entries are refused.
 //! Invariants: index and term are positive and bounded.
-//! Source: reliability.md 1.12.
+//! Source: docs/design/metadata.md#raft.
 
 use bytes::Bytes;
 use raft::eraftpb;

@@ -3,7 +3,7 @@
 //! Owns: file names, [`Write`], [`Files`].
 //! Never: touches a file.
 //! Invariants: a write is durable, directory entry included, before the next one is started.
-//! Source: reliability.md 1.12, 2.2.
+//! Source: docs/design/metadata.md#raft, docs/design/storage.md#layout.
 
 use bytes::Bytes;
 

@@ -4,7 +4,7 @@
 //! Never: takes an older slot because the newer one cannot be read: the lost one may hold a vote.
 //! Invariants: slots alternate by the parity of the sequence; a record fits one 512-byte sector, so that a
 //! power cut leaves the old or the new one; both slots exist from the first moment on.
-//! Source: reliability.md 1.12, ADR-0006.
+//! Source: docs/design/metadata.md#raft, ADR-0006.
 
 use bytes::Bytes;
 use model::limits::BLOCK_BYTES;

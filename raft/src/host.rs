@@ -4,7 +4,7 @@
 //! Never: performs I/O; sends, applies or answers anything before what it rests on is durable.
 //! Invariants: one `Ready` at a time, finished by `handle_persisted`; committed entries are handed out only
 //! with or after the hard state that says so; the same inputs and seed give the same outputs.
-//! Source: reliability.md 1.12, ADR-0006.
+//! Source: docs/design/metadata.md#raft, ADR-0006.
 
 mod step;
 

@@ -3,7 +3,7 @@
 //! Owns: the wrapper of the `raft` crate, the bounded codec, formats of log, hard state and snapshot.
 //! Never: performs I/O, reads a clock, decodes foreign bytes with protobuf; knows what entries mean.
 //! Invariants: nothing is answered or applied before it is durable.
-//! Source: reliability.md 1.12, ADR-0006.
+//! Source: docs/design/metadata.md#raft, ADR-0006.
 #![forbid(unsafe_code)]
 
 pub mod entry;

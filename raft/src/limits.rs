@@ -3,7 +3,7 @@
 //! Owns: the numbers.
 //! Never: depends on configuration.
 //! Invariants: tied by the assertions below.
-//! Source: architecture.md A9, reliability.md 1.12.
+//! Source: ARCHITECTURE.md#invariants (A9), docs/design/metadata.md#raft.
 
 /// Bytes of one entry's data; the state machine's commands are bounded by the same number.
 pub const ENTRY_BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -47,7 +47,7 @@ pub const LOG_FILES_MAX: usize = 8;
 /// Log files a restore accepts; more means that snapshots have failed for a long time.
 pub const LOG_FILES_RESTORE_MAX: usize = 4_096;
 
-/// Entries after which a snapshot is due. reliability.md 1.12.
+/// Entries after which a snapshot is due. docs/design/metadata.md#raft.
 pub const SNAPSHOT_ENTRIES: u64 = 10_000;
 
 /// Largest term, and far below any overflow.

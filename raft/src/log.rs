@@ -4,7 +4,8 @@
 //! Never: rewrites a block that held a group; appends to a file of an earlier process.
 //! Invariants: a file is a header block and groups, each in whole 4 KiB blocks, zeros after the last;
 //! group sequences are dense across files; one group is durable before the next is planned.
-//! Source: reliability.md 1.12, 2.2 to 2.4, ADR-0006.
+//! Source: docs/design/metadata.md#raft, docs/design/storage.md#layout, docs/design/storage.md#invariants,
+//! docs/design/recovery.md#verdicts, ADR-0006.
 
 pub mod group;
 pub mod scan;

@@ -3,7 +3,7 @@
 //! Owns: carrying out planned writes, and tearing the last one.
 //! Never: leaves the tests.
 //! Invariants: a create never replaces; a write never grows a file.
-//! Source: reliability.md 3.2.
+//! Source: docs/design/testing.md#simulation.
 #![expect(clippy::cast_possible_truncation, reason = "test files are small")]
 
 use std::collections::BTreeMap;

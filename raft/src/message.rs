@@ -3,7 +3,7 @@
 //! Owns: the envelope, and which messages a peer may send at all.
 //! Never: uses protobuf; hands the `raft` crate a message that would make it stop the process.
 //! Invariants: every bound is checked before memory is taken; a message that does not read back is refused.
-//! Source: reliability.md 1.12.
+//! Source: docs/design/metadata.md#raft.
 
 use bytes::Bytes;
 use raft::eraftpb::{self, MessageType};

@@ -3,7 +3,7 @@
 //! Owns: the first files of a new node, and the verdict on the files of an old one.
 //! Never: repairs: an unreadable voter is dead, because it may have voted or acknowledged what is lost.
 //! Invariants: everything committed is in the snapshot or in the log without a gap.
-//! Source: reliability.md 1.12 (damage), ADR-0006.
+//! Source: docs/design/metadata.md#raft (damage), ADR-0006.
 
 use crate::Entry;
 use crate::files::{Files, HARD_STATE_NAMES, Write, snapshot_name};

@@ -3,7 +3,7 @@
 //! Owns: the file format: header, chunks with their own checksums, a checksum of the whole.
 //! Never: knows what the data means.
 //! Invariants: a file is used only if every checksum and length fits.
-//! Source: reliability.md 1.12.
+//! Source: docs/design/metadata.md#raft.
 
 use bytes::Bytes;
 

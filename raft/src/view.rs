@@ -3,7 +3,7 @@
 //! Owns: entries since the last compaction, the newest snapshot.
 //! Never: holds an entry that is not durable.
 //! Invariants: entries are dense and follow the compacted index; a snapshot is not below it.
-//! Source: reliability.md 1.12.
+//! Source: docs/design/metadata.md#raft.
 
 use std::collections::VecDeque;
 

@@ -3,7 +3,7 @@
 //! Owns: the only place of this crate that reads clocks.
 //! Never: is read more than once per round, except to bound a spin or to time a device write.
 //! Invariants: all cores of a process share one arbitrary start, so instants may cross the mesh.
-//! Source: architecture.md A11.
+//! Source: ARCHITECTURE.md#invariants (A11).
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -3,7 +3,8 @@
 //! Owns: the mapping from [`FileKey`] to descriptors, and I/O between the store and the ring.
 //! Never: retries a write, or calls the file system on a data core.
 //! Invariants: every [`Io`] gets exactly one outcome; a write shorter than asked for is a failure.
-//! Source: reliability.md 2.1 and 2.7, A10; runtime.md section 6.5.
+//! Source: docs/design/storage.md#device-contract, docs/design/storage.md#disk-failures, ARCHITECTURE.md#invariants (A10);
+//! docs/design/runtime.md#disk.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! Owns: two rings per core, one for commands and one for replies; the thread's end ([`Guest`]) and the core's ([`Seat`]).
 //! Never: lets a core wait: a reply has its slot before its command is taken.
 //! Invariants: commands of one core that are unanswered never exceed the slots of its replies.
-//! Source: gateway.md 1; ADR-0009 for the protocol of sleeping and waking.
+//! Source: docs/design/gateway.md#structure; ADR-0009 for the protocol of sleeping and waking.
 
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;

@@ -4,7 +4,8 @@
 //! Never: knows a protocol or decides anything a client could observe, except when (A2).
 //! Invariants: a core's state is touched by its own thread only; buffers handed to the kernel stay
 //! owned by the ring until their completion.
-//! Source: architecture.md sections 1, 5 and 6; runtime.md section 6; ADR-0001, ADR-0002, ADR-0009.
+//! Source: docs/design/runtime.md#threads, docs/design/runtime.md#contracts, ARCHITECTURE.md#produce;
+//! docs/design/runtime.md#the-pump; ADR-0001, ADR-0002, ADR-0009.
 
 mod clock;
 pub mod disk;

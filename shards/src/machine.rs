@@ -3,7 +3,7 @@
 //! Owns: the limits a broker needs, raised as far as the process may; whether io_uring is allowed.
 //! Never: goes by what a later failure looks like: what is lacking is found out before anything is started.
 //! Invariants: an error names what there is and what is needed.
-//! Source: getrlimit(2), io_uring_setup(2); reliability.md 2.2 (open files).
+//! Source: getrlimit(2), io_uring_setup(2); docs/design/storage.md#layout (open files).
 
 use std::io;
 

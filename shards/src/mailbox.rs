@@ -3,7 +3,7 @@
 //! Owns: one bounded queue per core and its sending side, which is the core's [`CorePort`].
 //! Never: is used by data cores; they have the mesh.
 //! Invariants: letters of one sender arrive in order; a send may wait for room, a receive never waits.
-//! Source: architecture.md section 1.
+//! Source: docs/design/runtime.md#threads.
 
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@
 //! Never: blocks, drops or reorders a message of a pair.
 //! Invariants: a sender's overflow is bounded by the unanswered requests of its connections; a peer is
 //! woken only if it sleeps.
-//! Source: ADR-0009, runtime.md 3 (cross-core).
+//! Source: ADR-0009, docs/design/runtime.md#mesh (cross-core).
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -5,7 +5,7 @@
 //! Invariants: at most one receive and one send of a connection are with the kernel; a closed
 //! connection is forgotten at once, what the kernel still has keeps its descriptor open until it ends; every session
 //! hears of its end once.
-//! Source: architecture.md section 6, reliability.md 4.2 and section 5.
+//! Source: ARCHITECTURE.md#produce, docs/design/runtime.md#limits, docs/design/runtime.md#overload.
 
 use std::collections::VecDeque;
 use std::net::{SocketAddr, TcpStream};

@@ -4,7 +4,7 @@
 //! Never: decides what a command means; the machine does.
 //! Invariants: every source is bounded per round; `RoundEnd` comes once per round after all inputs; the
 //! time is read once per round; the core parks only after it re-checked every queue.
-//! Source: ADR-0001, architecture.md section 5, runtime.md section 6.2, performance.md section 2.
+//! Source: ADR-0001, docs/design/runtime.md#contracts, docs/design/runtime.md#the-pump, docs/performance-method.md#rulers.
 
 use std::collections::VecDeque;
 use std::net::{TcpListener, TcpStream};

@@ -4,7 +4,7 @@
 //! Never: retries, interprets a result, or lets the kernel see memory that somebody else may free.
 //! Invariants: a slot is reused only after its final completion; dropping the ring cancels and waits,
 //! and leaks what the kernel does not give back.
-//! Source: ADR-0002, runtime.md section 6.
+//! Source: ADR-0002, docs/design/runtime.md#the-pump.
 
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Owns: the threads of the cores, of the file helper and of the watcher.
 //! Never: decides which machine a core runs; whoever starts the cores says how it is born.
 //! Invariants: [`start`] returns when every core is ready to serve, or none is left running.
-//! Source: architecture.md section 1, reliability.md 2.5.
+//! Source: docs/design/runtime.md#threads, docs/design/recovery.md#steps.
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};

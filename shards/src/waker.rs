@@ -4,7 +4,7 @@
 //! Never: makes a system call while the core is awake.
 //! Invariants: whoever clears `sleeping` wakes; the core re-checks its queues after it set the flag,
 //! and both sides fence, so a message is either seen before parking or its sender sees the flag.
-//! Source: ADR-0009, runtime.md 3 (cross-core).
+//! Source: ADR-0009, docs/design/runtime.md#mesh (cross-core).
 
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::sync::OnceLock;

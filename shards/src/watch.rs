@@ -5,7 +5,7 @@
 //! does (ext4 lets the submission of a direct write wait for its own journal).
 //! Invariants: a core that waits for work is never late; time in which this process itself stood still does
 //! not count.
-//! Source: reliability.md 1.7 (each core vouches for itself), ADR-0011 decision 4.
+//! Source: docs/design/storage.md#disk-failures (each core vouches for itself), ADR-0011 decision 4.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -3,7 +3,7 @@
 //! Owns: requests, retries after a broken connection, sequence numbers, what was acknowledged.
 //! Never: sees inside the broker.
 //! Invariants: a producer resends unacknowledged batches in order, with the same sequences, as real ones do.
-//! Source: KIP-98, kafka.md 4.9.
+//! Source: KIP-98, docs/design/kafka.md#idempotence.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

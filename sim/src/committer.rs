@@ -4,7 +4,7 @@
 //! Never: has two commits under way, so at most one value per partition is in doubt.
 //! Invariants: the values of one partition only grow; what is fetched in the end lies between the last
 //! acknowledged and the last tried value.
-//! Source: kafka.md 4.8, reliability.md 3.8 (H13, H18).
+//! Source: docs/design/kafka.md#classic-groups, docs/design/testing.md#checked-properties (H13, H18).
 
 use std::collections::BTreeMap;
 

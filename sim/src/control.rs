@@ -3,7 +3,7 @@
 //! Owns: committed commands (they survive a crash), the image, proposals that wait for every core.
 //! Never: applies a command by other means than the product's state machine and codec.
 //! Invariants: deltas reach each core in index order; a proposal is answered after all cores applied it.
-//! Source: reliability.md 1.11.
+//! Source: docs/design/metadata.md#state-machine.
 
 use std::sync::Arc;
 

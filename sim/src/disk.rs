@@ -4,7 +4,7 @@
 //! Never: loses a write that was reported done, unless it is told to lie.
 //! Invariants: an operation takes effect when it completes; a crash lets each operation on its way happen,
 //! not happen, or (a write, or the creation of a file) happen in part, sector by sector.
-//! Source: reliability.md 2.1, 3.2.
+//! Source: docs/design/storage.md#device-contract, docs/design/testing.md#simulation.
 
 use std::collections::{BTreeMap, VecDeque};
 

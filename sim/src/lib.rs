@@ -4,7 +4,7 @@
 //! a network that delivers when the seed says, clients, and the checks on what they saw.
 //! Never: changes how the product behaves: it runs the unchanged `Shard`, `Store` and Kafka sessions (A7).
 //! Invariants: the same seed gives the same run, compared by the hash of its trace.
-//! Source: reliability.md 3.1, 3.2; architecture.md A7.
+//! Source: docs/design/testing.md#simulation; ARCHITECTURE.md#invariants (A7).
 #![forbid(unsafe_code)]
 
 pub mod client;

@@ -3,7 +3,7 @@
 //! Owns: the checks of a producer's acknowledgements against what is read in the end.
 //! Never: looks into the broker.
 //! Invariants: each check names the place where it fails.
-//! Source: reliability.md 3.3 (S8, S19), 3.8 (H1 to H4, H9).
+//! Source: docs/design/testing.md#checked-properties (S8, S19, H1 to H4, H9).
 
 use std::collections::BTreeMap;
 

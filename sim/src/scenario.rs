@@ -3,7 +3,7 @@
 //! Owns: producers, the moments of crashes, the final reading.
 //! Never: ends while something acknowledged was not read back.
 //! Invariants: bounded in virtual time and in steps; a run that does not finish is a failure with its seed.
-//! Source: reliability.md 3.2 (two phases: safety, then liveness).
+//! Source: docs/design/testing.md#simulation (two phases: safety, then liveness).
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Owns: the last value of each key.
 //! Never: goes on before a write is acknowledged; it repeats the write after a crash.
 //! Invariants: compaction loses no last value and brings no deleted key back.
-//! Source: kafka.md 3.6, reliability.md 2.8.
+//! Source: docs/design/kafka.md#compaction, docs/design/storage.md#retention.
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! Owns: virtual time, the event queue, routing between cores, sessions and clients' sockets.
 //! Never: lets two things happen at once; ties are broken by the seed.
 //! Invariants: messages of one pair of cores and bytes of one connection keep their order; nothing else does.
-//! Source: reliability.md 3.2; architecture.md section 5.
+//! Source: docs/design/testing.md#simulation; docs/design/runtime.md#contracts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

@@ -3,7 +3,7 @@
 //! Owns: its file, and the file of its public key beside it.
 //! Never: replaces a key: the heads that it signed could not be checked any more.
 //! Invariants: the key is on the disk before it signs.
-//! Source: docs/audit.md.
+//! Source: docs/audit.md#prove-that-nothing-was-changed.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};

@@ -3,7 +3,7 @@
 //! Owns: reading them, and the check of the private key's mode.
 //! Never: keeps their contents.
 //! Invariants: files are opened by name every time, so replaced links are followed; an error names key and file.
-//! Source: security.md sections 4 and 11.
+//! Source: docs/design/security.md#tls, docs/design/security.md#secrets.
 
 pub(crate) mod reload;
 

@@ -4,7 +4,7 @@
 //! Never: touches data of cores; a directory that has data but no identity is refused.
 //! Invariants: both slots say the same after a start; the number of cores of a directory never changes,
 //! because it decides which core owns a partition.
-//! Source: reliability.md 1.2, 2.2, 2.5 step 1.
+//! Source: docs/design/metadata.md#identities, docs/design/storage.md#layout, docs/design/recovery.md#steps (step 1).
 
 use std::path::PathBuf;
 

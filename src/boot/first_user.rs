@@ -3,7 +3,7 @@
 //! Owns: his password, in a file that only the owner of the data reads.
 //! Never: changes the password of an existing user, unless the operator asks for a reset.
 //! Invariants: the file is on the disk before the user is, and goes when its password no longer logs in.
-//! Source: security.md section 5.
+//! Source: docs/design/security.md#authentication.
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: its socket, what it is told about log and broker.
 //! Never: ends a start for another reason than a port that somebody else has.
 //! Invariants: without a gateway the rest of the start is the same.
-//! Source: gateway.md section 1.
+//! Source: docs/design/gateway.md#structure.
 
 use std::fs::{self, File};
 use std::io::{self, Write};

@@ -3,7 +3,7 @@
 //! Owns: randomness at start.
 //! Never: is asked again after the start; the pure crates continue from their seeds.
 //! Invariants: none.
-//! Source: architecture.md A11.
+//! Source: ARCHITECTURE.md#invariants (A11).
 
 use std::io;
 

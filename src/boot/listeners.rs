@@ -3,7 +3,7 @@
 //! Owns: [`Listener`], and the layers that its sessions are made of.
 //! Never: decides whether a listener may be open; the command line has checked that.
 //! Invariants: clients are told the address of the listener that they came by; secrets travel only inside TLS.
-//! Source: security.md section 12.
+//! Source: docs/design/security.md#defaults.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

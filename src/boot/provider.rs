@@ -3,7 +3,7 @@
 //! Owns: reading them from a file or a URL, and the thread that keeps them fresh.
 //! Never: reads during a login; takes an address from a client; follows a redirect.
 //! Invariants: a failed read leaves the keys as they were; strangers cause one read a minute at most.
-//! Source: security.md sections 2 and 5; ADR-0025.
+//! Source: docs/design/security.md#threats, docs/design/security.md#authentication; ADR-0025.
 
 use std::fs::File;
 use std::io::{self, Read};

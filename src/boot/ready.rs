@@ -3,7 +3,7 @@
 //! Owns: the file's format (one JSON object) and its life: it exists while the broker serves.
 //! Never: is read by the broker; takes the place of anything but an ordinary file.
 //! Invariants: readers see all of it or nothing; that it cannot be written is found out before anything starts.
-//! Source: features.md 3.2.
+//! Source: docs/design/interface.md#conventions.
 
 use std::fs::{self, File};
 use std::io::{self, Write};

@@ -3,7 +3,7 @@
 //! Owns: one thread per core, so that a start takes as long as the slowest core, not the sum.
 //! Never: decides about data; `storage::exec` does.
 //! Invariants: the broker registers only after every core is known to have been stopped in order or not.
-//! Source: reliability.md 2.5; kafka.md 4.5 (epochs rise after an unclean stop).
+//! Source: docs/design/recovery.md#steps; docs/design/kafka.md#leader-epochs (epochs rise after an unclean stop).
 
 use std::path::Path;
 

@@ -4,7 +4,7 @@
 //! Never: runs code inside a signal handler beyond what the `signal-hook` package does.
 //! Invariants: only a signal that asks for a stop leads to one, an orderly one; a second such signal ends the process at
 //! once, also while it starts.
-//! Source: features.md 3.2; signal(7); docs/operations.md has the same table.
+//! Source: docs/design/interface.md#conventions; signal(7); docs/operations.md#signals has the same table.
 
 use std::io;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! Owns: how entries are typed and shown.
 //! Never: has rules of its own: `why` runs the broker's evaluator on the broker's entries.
 //! Invariants: a `*` at the end of a name makes it a prefix.
-//! Source: docs/rights.md.
+//! Source: docs/rights.md#how-a-request-is-judged.
 
 pub(super) mod wire;
 

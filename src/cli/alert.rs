@@ -3,7 +3,7 @@
 //! Owns: the verbs.
 //! Never: judges anything; the broker does.
 //! Invariants: exit code 1 if something fires, so that scripts can ask.
-//! Source: docs/http.md.
+//! Source: docs/http.md#alerts.
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};

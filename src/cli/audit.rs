@@ -3,7 +3,7 @@
 //! Owns: the filters of a query; where `verify` takes records and heads from.
 //! Never: takes the public key from the broker that is being checked.
 //! Invariants: an export holds each record byte for byte, one per line.
-//! Source: docs/audit.md.
+//! Source: docs/audit.md#prove-that-nothing-was-changed.
 
 use std::collections::VecDeque;
 use std::fs::File;

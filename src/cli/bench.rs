@@ -4,7 +4,7 @@
 //! Never: leaves a topic behind that it made, unless told to.
 //! Invariants: latency counts from the time a request was meant to be sent; a run whose acknowledged records are not
 //! all held by the broker ends with exit code 1.
-//! Source: performance.md section 5, features.md CM1, CM25.
+//! Source: docs/performance-method.md#what-is-measured-and-how, docs/design/interface.md#conventions.
 
 mod scale;
 mod secured;

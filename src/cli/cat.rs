@@ -3,7 +3,7 @@
 //! Owns: the translation of kcat's flags.
 //! Never: accepts a kcat flag that it then ignores.
 //! Invariants: metadata, produce, consume and query modes exclude each other.
-//! Source: features.md 3.2 point 2.
+//! Source: docs/design/interface.md#commands.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};

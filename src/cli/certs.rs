@@ -3,7 +3,7 @@
 //! Owns: the folder it writes, and the settings of clients beside it.
 //! Never: overwrites a certificate; leaves the authority's key behind.
 //! Invariants: private keys are readable for their owner only.
-//! Source: security.md section 4.
+//! Source: docs/design/security.md#tls.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};

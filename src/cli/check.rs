@@ -3,7 +3,7 @@
 //! Owns: the report and its exit code.
 //! Never: changes the directory.
 //! Invariants: exit code 0 clean, 1 damaged, 7 repairable (a start repairs it by itself).
-//! Source: reliability.md 2.6; the part 3.
+//! Source: docs/design/recovery.md#damage.
 
 use std::path::{Path, PathBuf};
 

@@ -3,7 +3,7 @@
 //! Owns: connections, version negotiation, request and response framing.
 //! Never: batches in the background, retries, or talks to a broker other than the leader it was told.
 //! Invariants: one request in flight per connection.
-//! Source: kafka.md 2.1.
+//! Source: docs/design/kafka.md#codec.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};

@@ -3,7 +3,7 @@
 //! Owns: the only clock reads of the client verbs.
 //! Never: used by the broker; its shells have their own.
 //! Invariants: none.
-//! Source: style.md rule 19.
+//! Source: docs/design/style.md#rules (rule 19).
 
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};

@@ -3,7 +3,7 @@
 //! Owns: the verbs.
 //! Never: changes a file or a broker.
 //! Invariants: `check` refuses what a start would refuse.
-//! Source: features.md 3.2.
+//! Source: docs/design/interface.md#conventions.
 
 use std::path::PathBuf;
 

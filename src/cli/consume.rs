@@ -3,7 +3,7 @@
 //! Owns: the consume verb and the reading loop that `cat` shares.
 //! Never: commits offsets.
 //! Invariants: records of one partition come in offset order.
-//! Source: features.md 3.2, 3.3.
+//! Source: docs/design/interface.md#conventions, docs/design/interface.md#first-start.
 
 use clap::Args;
 use kafka_wire::metadata_response::MetadataResponseTopic;

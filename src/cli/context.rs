@@ -3,7 +3,7 @@
 //! Owns: the file `rapidmq/contexts.toml` in the user's configuration folder; which cluster a verb talks to.
 //! Never: holds a password.
 //! Invariants: a flag or variable of a verb is stronger than the context that is used.
-//! Source: features.md 3.2 point 3.
+//! Source: docs/design/interface.md#contexts.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, IsTerminal};

@@ -3,7 +3,7 @@
 //! Owns: the findings, each with its fix.
 //! Never: changes the machine; removes the one file it writes.
 //! Invariants: exit code 1 if something prevents the broker from running.
-//! Source: features.md B3, runtime.md section 4 (memlock).
+//! Source: docs/design/interface.md#first-start, docs/design/runtime.md#memory (memlock).
 
 use std::fs::{self, File};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};

@@ -3,7 +3,7 @@
 //! Owns: the screens and how keys lead from one to another.
 //! Never: changes anything.
 //! Invariants: the terminal is as it was when the verb ends.
-//! Source: gateway.md section 9.
+//! Source: docs/design/gateway.md#structure.
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! Owns: [`Failure`], its exit codes and its text.
 //! Never: prints a stack trace.
 //! Invariants: every failure says what, why and how to fix it.
-//! Source: features.md 3.2 points 4 and 6.
+//! Source: docs/design/interface.md#commands, docs/design/interface.md#errors.
 
 use std::fmt;
 use std::process::ExitCode;

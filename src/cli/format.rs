@@ -3,7 +3,7 @@
 //! Owns: the format language.
 //! Never: changes bytes: keys and values are written as they are.
 //! Invariants: an unknown verb is a usage error before anything is read.
-//! Source: features.md 3.2 point 5.
+//! Source: docs/design/interface.md#commands.
 
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 //! Owns: the consumer-group verbs.
 //! Never: changes a group; `moving` does.
 //! Invariants: lag is end minus committed offset, and unknown (not zero) without a commit.
-//! Source: features.md 3.2, kafka.md 4.8.
+//! Source: docs/design/interface.md#conventions, docs/design/kafka.md#classic-groups.
 
 mod moving;
 

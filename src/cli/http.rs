@@ -3,7 +3,7 @@
 //! Owns: addresses, answers as data, problems as failures.
 //! Never: tries again by itself; sends a password to another machine without TLS.
 //! Invariants: a problem keeps its code, reason and remedy.
-//! Source: docs/http.md.
+//! Source: docs/http.md#errors.
 
 use std::io::{BufRead, BufReader};
 use std::net::IpAddr;

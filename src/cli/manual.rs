@@ -3,7 +3,7 @@
 //! Owns: writing both from the tree of verbs.
 //! Never: says something that `--help` does not.
 //! Invariants: one page per verb.
-//! Source: features.md 3.2.
+//! Source: docs/design/interface.md#conventions.
 
 use std::fs;
 use std::path::{Path, PathBuf};

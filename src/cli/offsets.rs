@@ -3,7 +3,7 @@
 //! Owns: what a [`Position`] means in a partition: ListOffsets.
 //! Never: guesses: an unknown form is an error that shows the forms.
 //! Invariants: a resolved offset is never negative.
-//! Source: features.md 3.2 point 5.
+//! Source: docs/design/interface.md#commands.
 
 use kafka_wire::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,

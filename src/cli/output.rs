@@ -5,7 +5,7 @@
 //! something to finish first.
 //! Invariants: who reads results and goes away, as `head` does, ends the program quietly; work is done to its end, whether
 //! anybody reads the reports on it or not.
-//! Source: features.md 3.2 point 4.
+//! Source: docs/design/interface.md#commands.
 
 mod yaml;
 

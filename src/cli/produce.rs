@@ -3,7 +3,7 @@
 //! Owns: the produce verb.
 //! Never: reports a record before the broker acknowledged it.
 //! Invariants: records of one partition keep the order of the input.
-//! Source: features.md 3.3.
+//! Source: docs/design/interface.md#first-start.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, IsTerminal};

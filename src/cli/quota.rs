@@ -3,7 +3,7 @@
 //! Owns: how a quota's owner and its limits are written on the command line.
 //! Never: knows which limits are legal; the broker says so.
 //! Invariants: a quota is set or removed for exactly the entity that is named.
-//! Source: features.md 3.2; KIP-546.
+//! Source: docs/design/interface.md#conventions; KIP-546.
 
 use clap::{Args, Subcommand};
 use kafka_wire::alter_client_quotas_request::{

@@ -3,7 +3,7 @@
 //! Owns: produce and fetch of one partition, formatting of one record.
 //! Never: keeps more than one fetch answer in memory.
 //! Invariants: a key goes to the same partition as with the Java client (`model::partitioner`).
-//! Source: kafka.md 3.1, features.md CM5.
+//! Source: docs/design/kafka.md#record-batches, docs/design/interface.md#conventions.
 
 use bytes::Bytes;
 use kafka_wire::fetch_request::{FetchPartition, FetchRequest, FetchTopic};

@@ -3,7 +3,7 @@
 //! Owns: one remedy for each error of the system that an operator can meet with a data directory.
 //! Never: goes by where the error came up: the same lack has the same remedy everywhere.
 //! Invariants: `{dir}` in a remedy stands for the data directory.
-//! Source: features.md 3.2 point 6; errno(3).
+//! Source: docs/design/interface.md#errors; errno(3).
 
 use std::error::Error;
 use std::io;

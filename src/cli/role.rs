@@ -3,7 +3,7 @@
 //! Owns: which entries a grant stands for.
 //! Never: grants a role that has no rights: its name is probably misspelt.
 //! Invariants: `revoke` with the arguments of a `grant` takes that grant back.
-//! Source: docs/rights.md.
+//! Source: docs/rights.md#roles.
 
 use std::collections::BTreeMap;
 

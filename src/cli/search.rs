@@ -3,7 +3,7 @@
 //! Owns: the verb; how far the search is, on standard error.
 //! Never: keeps a search running that nobody waits for.
 //! Invariants: what was found comes on standard output alone.
-//! Source: ADR-0016, docs/http.md.
+//! Source: ADR-0016, docs/http.md#records.
 
 use clap::Args;
 use serde_json::Value;

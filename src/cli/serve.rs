@@ -3,7 +3,7 @@
 //! Owns: the flags of a broker and their translation into settings.
 //! Never: starts threads itself; `boot` does.
 //! Invariants: a flag is the strongest source of its key.
-//! Source: features.md 3.2, 3.3.
+//! Source: docs/design/interface.md#conventions, docs/design/interface.md#first-start.
 
 mod access;
 mod encryption;

@@ -3,7 +3,7 @@
 //! Owns: the remedy for each cause.
 //! Never: hides the cause, or takes the place where it came up for the cause.
 //! Invariants: every cause has a fix, and it is about that cause.
-//! Source: features.md 3.2 point 6.
+//! Source: docs/design/interface.md#errors.
 
 use std::path::Path;
 

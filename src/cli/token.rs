@@ -3,7 +3,7 @@
 //! Owns: how tokens are asked for and shown.
 //! Never: needs a token as an argument.
 //! Invariants: `create` writes nothing but the token to standard output, so that it can go into a file.
-//! Source: security.md section 5; KIP-48.
+//! Source: docs/design/security.md#authentication; KIP-48.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

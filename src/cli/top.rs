@@ -3,7 +3,7 @@
 //! Owns: the picture.
 //! Never: asks the broker more often than it draws.
 //! Invariants: the terminal is as it was when the verb ends.
-//! Source: gateway.md section 9.
+//! Source: docs/design/gateway.md#structure.
 
 mod shown;
 

@@ -3,7 +3,7 @@
 //! Owns: the topic verbs.
 //! Never: deletes without `--yes` on a terminal being unnecessary: the verb names the topics itself.
 //! Invariants: every requested topic is reported, failed or not.
-//! Source: features.md 3.2, kafka.md 4.12.
+//! Source: docs/design/interface.md#conventions, docs/design/kafka.md#configs.
 
 use clap::{Args, Subcommand};
 use kafka_wire::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};

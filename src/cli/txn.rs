@@ -3,7 +3,7 @@
 //! Owns: which transactions are open, which of them nobody will end, and how they are ended.
 //! Never: ends one that its producer may still end, unless it is named.
 //! Invariants: a transaction hangs if a partition waits for its end and no coordinator knows of it.
-//! Source: features.md 3.2, kafka.md 4.10; KIP-664.
+//! Source: docs/design/interface.md#conventions, docs/design/kafka.md#transactions; KIP-664.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Owns: how a password is chosen or read; what is told of users.
 //! Never: sends a password: it is hashed here.
 //! Invariants: a password that we chose is shown once.
-//! Source: security.md section 5; KIP-554.
+//! Source: docs/design/security.md#authentication; KIP-554.
 
 use std::path::PathBuf;
 

@@ -3,7 +3,7 @@
 //! Owns: names and remedies of the codes a verb can meet.
 //! Never: used by the broker, which maps its own errors in `kafka`.
 //! Invariants: an unknown code is shown with its number.
-//! Source: kafka.md appendix B.
+//! Source: docs/design/kafka.md#errors.
 
 use super::failure::{Failure, Kind};
 

@@ -4,7 +4,7 @@
 //! Never: takes a variable for a key because it looks like one.
 //! Invariants: a misspelt key is an error as everywhere; what is nobody's key is named in a line and does not keep a broker
 //! from starting, because others fill the environment, too.
-//! Source: Kubernetes sets variables for every service of a namespace, docker for every link; features.md 3.2.
+//! Source: Kubernetes sets variables for every service of a namespace, docker for every link; docs/design/interface.md#conventions.
 
 use std::ffi::OsStr;
 

@@ -3,7 +3,7 @@
 //! Owns: names, types, defaults, sentences, Kafka names; suggestions for misspelt keys.
 //! Never: holds values.
 //! Invariants: names are unique; `docs/configuration.md` equals `markdown()` (a test compares).
-//! Source: features.md 3.2.
+//! Source: docs/design/interface.md#conventions.
 
 use super::value::ValueKind;
 use crate::cli::failure::{Failure, Kind};

@@ -3,7 +3,7 @@
 //! Owns: sizes, durations, numbers, switches; flattening of TOML tables.
 //! Never: applies a default.
 //! Invariants: a value that passes `check` parses.
-//! Source: features.md 3.2 point 5.
+//! Source: docs/design/interface.md#commands.
 
 use super::endpoint::Endpoint;
 

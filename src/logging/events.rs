@@ -3,7 +3,7 @@
 //! Owns: [`Recorder`], which sees every event that is logged.
 //! Never: makes whoever logs wait; depends on how the log looks.
 //! Invariants: there is room for the newest `EVENTS_MAX`; the oldest make way.
-//! Source: gateway.md section 7.
+//! Source: docs/design/gateway.md#health-and-alerts.
 
 use std::error::Error;
 use std::fmt::{Debug, Write};

@@ -4,7 +4,7 @@
 //! Never: makes whoever has a line wait; tries a line again that could not be written.
 //! Invariants: lines are written in the order they came, each whole or counted as lost; a line that was cut off by an
 //! error is ended before the next one begins.
-//! Source: features.md 3.2 point 7.
+//! Source: docs/design/interface.md#first-start.
 
 use std::io::{self, Write};
 use std::sync::Arc;

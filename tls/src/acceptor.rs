@@ -4,7 +4,7 @@
 //! Never: reads a file; makes a data core wait for a lock.
 //! Invariants: a reload replaces everything or nothing; a session with a client certificate is never resumed, so every
 //! connection meets the current revocation lists.
-//! Source: security.md section 4; ADR-0024.
+//! Source: docs/design/security.md#tls; ADR-0024.
 
 use std::sync::Arc;
 use std::time::Duration;

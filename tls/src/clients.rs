@@ -3,7 +3,7 @@
 //! Owns: the verifier that handshakes use, and [`Refusal`].
 //! Never: accepts a certificate whose revocation status is unknown while there are revocation lists (V8).
 //! Invariants: a certificate without a user fails the handshake, so the client gets an alert.
-//! Source: security.md section 4; RFC 5280.
+//! Source: docs/design/security.md#tls; RFC 5280.
 
 use std::net::IpAddr;
 use std::sync::Arc;

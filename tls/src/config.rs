@@ -3,7 +3,7 @@
 //! Owns: [`Identity`], [`TlsError`].
 //! Never: reads a file; accepts a certificate without its key.
 //! Invariants: TLS 1.2 with forward secrecy is the least; a hybrid key exchange is preferred where the client knows one.
-//! Source: security.md section 4.
+//! Source: docs/design/security.md#tls.
 
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 //! Owns: a small authority, a certificate of the broker and one of a client.
 //! Never: writes a file; keeps the authority's key.
 //! Invariants: they are valid for [`DAYS`] days and for the names that were given.
-//! Source: security.md section 4 (`certs dev`).
+//! Source: docs/design/security.md#tls (`certs dev`).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Owns: the encrypted session, the configurations of both sides, certificates to try it with.
 //! Never: performs I/O; knows a protocol; keeps a key that it need not.
 //! Invariants: the inner session exists only after the handshake, and never sees a byte that was not authenticated.
-//! Source: security.md section 4; ADR-0021.
+//! Source: docs/design/security.md#tls; ADR-0021.
 #![forbid(unsafe_code)]
 
 mod acceptor;

@@ -3,7 +3,7 @@
 //! Owns: the loop over rustls' states, for handshakes and for application data.
 //! Never: keeps a buffer, so an idle connection costs little more than its keys.
 //! Invariants: records are decrypted where they were received; after an error only its alert is sent.
-//! Source: security.md section 4; ADR-0024.
+//! Source: docs/design/security.md#tls; ADR-0024.
 
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@
 //! Never: makes a pattern from anything that a client sent.
 //! Invariants: a pattern matches the whole name; the first match decides; a separator in a pattern never matches a
 //! character inside an attribute's value; matching takes linear time.
-//! Source: KIP-371 (`ssl.principal.mapping.rules`); security.md sections 2 and 4.
+//! Source: KIP-371 (`ssl.principal.mapping.rules`); docs/design/security.md#threats, docs/design/security.md#tls.
 
 #[cfg(test)]
 mod tests;

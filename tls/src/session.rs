@@ -3,7 +3,7 @@
 //! Owns: the step from handshake to traffic, the login by certificate, and the jobs of both layers.
 //! Never: hands a byte to the inner session before the handshake is done.
 //! Invariants: every refused client certificate is audited; nothing is sent to a client once its certificate is refused.
-//! Source: security.md sections 3 and 4; ADR-0021, ADR-0024.
+//! Source: docs/design/security.md#structure, docs/design/security.md#tls; ADR-0021, ADR-0024.
 
 mod handshake;
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Owns: `cargo xtask tidy`, `cargo xtask perf`, `cargo xtask stages`.
 //! Never: is a dependency of anything.
 //! Invariants: exit code 0 only if every check passed.
-//! Source: style.md section 7.
+//! Source: docs/design/style.md#checks.
 
 mod perf;
 mod stages;

@@ -3,7 +3,7 @@
 //! Owns: the builds and the directory the tool is run in.
 //! Never: measures; `rapidmq-perf` does.
 //! Invariants: what is measured was built from the working tree a moment ago.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 use std::env;
 use std::path::{Path, PathBuf};

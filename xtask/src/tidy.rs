@@ -3,7 +3,7 @@
 //! Owns: the list of checks and the walk over the tree.
 //! Never: changes a file.
 //! Invariants: findings are sorted by path and line, so two runs print the same.
-//! Source: style.md section 6, architecture.md section 4.
+//! Source: docs/design/style.md#rules, ARCHITECTURE.md#layers.
 
 mod console;
 mod layers;

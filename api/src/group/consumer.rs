@@ -3,7 +3,7 @@
 //! Owns: what a member says of itself, what it is to read, how tools see a group of such members.
 //! Never: carries bytes that only clients understand.
 //! Invariants: a partition that is assigned to a member may be read by it at once.
-//! Source: kafka.md 4.15; KIP-848, KIP-1082.
+//! Source: docs/design/kafka.md#newer-protocols; KIP-848, KIP-1082.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! Owns: one row per variant.
 //! Never: hides what the error said: it is the detail.
 //! Invariants: every variant is named, so that a new one needs a row.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 use super::{
     BUSY, CONTRADICTION, DAMAGED, DELETION_DISABLED, DENIED, DISK_FULL, GROUP_HAS_MEMBERS,

@@ -3,7 +3,7 @@
 //! Owns: the functions `parse-*`, `walk-*`, `build-*`, `outline-*`, `look-*`.
 //! Never: anything beside `model`.
 //! Invariants: values are 1 KiB of one byte, so that nothing but lengths matters.
-//! Source: kafka.md 3.1, 3.2.
+//! Source: docs/design/kafka.md#record-batches, docs/design/kafka.md#validation.
 
 use std::hint::black_box;
 

@@ -3,7 +3,7 @@
 //! Owns: the functions `journal-group-*`.
 //! Never: goes through the broker; `shard` does.
 //! Invariants: every step forms one journal group and releases all of its logs; segments are written as often as ever.
-//! Source: reliability.md 2.2, performance.md section 2.
+//! Source: docs/design/storage.md#layout, docs/performance-method.md#rulers.
 
 use bytes::BytesMut;
 use model::batch::BatchInfo;

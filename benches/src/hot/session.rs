@@ -3,7 +3,7 @@
 //! Owns: the functions `kafka-*`.
 //! Never: carries out a command; the reply is made up.
 //! Invariants: every step is one frame, one command, one response.
-//! Source: kafka.md 4.3, 4.4; ADR-8.
+//! Source: docs/design/kafka.md#produce, docs/design/kafka.md#fetch; ADR-0008.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;

@@ -3,7 +3,7 @@
 //! Owns: the functions `shard-*`; a shard with a device that keeps nothing and a quorum that agrees.
 //! Never: knows a wire format; `session` does.
 //! Invariants: every step is one command and one good reply; time passes evenly.
-//! Source: architecture.md section 5.
+//! Source: docs/design/runtime.md#contracts.
 
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@
 //! Never: holds bytes: what a disk costs must not be counted, and files in memory (`MemoryIo`) would cost more than a large
 //! group. Reads are refused; no function here reads.
 //! Invariants: outcomes are those of a device with room; only what recovery made can be opened.
-//! Source: architecture.md A3.
+//! Source: ARCHITECTURE.md#invariants (A3).
 
 use storage::exec::{Disk, MemoryDisk};
 use storage::{FileOp, Io, IoError, IoId, IoOutcome};

@@ -3,7 +3,7 @@
 //! Owns: their text, and the end of the chain.
 //! Never: continues a chain that contradicts the head in the metadata: the contradiction must stay visible.
 //! Invariants: `seq` begins at zero and rises by one; a record is one line.
-//! Source: docs/audit.md.
+//! Source: docs/audit.md#a-record.
 
 use api::audit::AuditEntry;
 use crypto::signature::{SigningKey, sha256};

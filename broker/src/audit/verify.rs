@@ -3,7 +3,7 @@
 //! Owns: [`Verifier`] and the faults that it names.
 //! Never: trusts a record that no signed head follows.
 //! Invariants: the first fault is reported; memory grows only with the number of heads.
-//! Source: docs/audit.md.
+//! Source: docs/audit.md#prove-that-nothing-was-changed.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

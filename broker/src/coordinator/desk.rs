@@ -3,7 +3,7 @@
 //! Owns: answers and appends that were not taken yet, writes that were not reported yet, wake-ups.
 //! Never: looks into a record; decides what follows a write.
 //! Invariants: every write has its entry until it is reported or its partition is given up.
-//! Source: architecture.md section 5.
+//! Source: docs/design/runtime.md#contracts.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -4,7 +4,7 @@
 //! Never: understands a record.
 //! Invariants: a partition is read from its log start to its high watermark before it is served; one call reads a bounded
 //! part; what cannot be read whole is closed, not served in part.
-//! Source: kafka.md 4.8; architecture.md decision 9.
+//! Source: docs/design/kafka.md#classic-groups; docs/design/kafka.md#internal-topics.
 
 use bytes::Bytes;
 use model::batch::{BatchError, Batches, Marker, Records};

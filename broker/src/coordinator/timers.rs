@@ -4,7 +4,7 @@
 //! Never: decides what a passed deadline means.
 //! Invariants: at most one wake-up per [`Deadline`]; moving a deadline later does not touch the set, so a
 //! heartbeat costs no tree operation.
-//! Source: kafka.md 4.8 (session, rebalance and pending-sync timers).
+//! Source: docs/design/kafka.md#classic-groups (session, rebalance and pending-sync timers).
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: writing and reading texts, bytes, counts and tagged fields; what is wrong with a record.
 //! Never: knows a record.
 //! Invariants: nothing that is read panics or takes more memory than its bytes; every text fits a 16-bit length.
-//! Source: docs/format.md; KIP-482 (the flexible form).
+//! Source: docs/format.md#committed-offsets; KIP-482 (the flexible form).
 
 use bytes::{BufMut, Bytes, BytesMut};
 

@@ -3,7 +3,7 @@
 //! Owns: the views and the conditions of deletion.
 //! Never: removes anything before its tombstone is durable.
 //! Invariants: a group with members is never deleted.
-//! Source: kafka.md 4.8 (DescribeGroups, ListGroups, DeleteGroups, OffsetDelete).
+//! Source: docs/design/kafka.md#classic-groups (DescribeGroups, ListGroups, DeleteGroups, OffsetDelete).
 
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
 //! Owns: [`GroupConfig`].
 //! Never: parses anything; values come from [`BrokerConfig`] or are named constants here.
 //! Invariants: every bound is above zero.
-//! Source: kafka.md 4.8 and appendix A.
+//! Source: docs/design/kafka.md#classic-groups, docs/design/kafka.md#configs.
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! Owns: the desk, what all groups share, random ids.
 //! Never: holds a group.
 //! Invariants: `held` is the sum of what the groups count.
-//! Source: architecture.md section 5.
+//! Source: docs/design/runtime.md#contracts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

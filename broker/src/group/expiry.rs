@@ -3,7 +3,7 @@
 //! Owns: when an offset expires, when an empty group goes, what a deleted topic leaves behind.
 //! Never: forgets before the tombstone is durable; expires an offset with a commit in flight.
 //! Invariants: a topic that a live consumer subscribes to keeps its offsets.
-//! Source: kafka.md 4.8 (OffsetCommit), KIP-211.
+//! Source: docs/design/kafka.md#classic-groups (OffsetCommit), KIP-211.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

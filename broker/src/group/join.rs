@@ -3,7 +3,7 @@
 //! Owns: who may join, member ids, pending members, static replacement, and when a join rebalances.
 //! Never: completes a rebalance; `rebalance` does.
 //! Invariants: an accepted join is either parked in its member or answered, never both.
-//! Source: kafka.md 4.8 (JoinGroup), KIP-345, KIP-394, KIP-814.
+//! Source: docs/design/kafka.md#classic-groups (JoinGroup), KIP-345, KIP-394, KIP-814.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

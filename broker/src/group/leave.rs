@@ -3,7 +3,7 @@
 //! Owns: removal of members on request, one result per member.
 //! Never: rebalances more than once per request.
 //! Invariants: the results are in the order of the request.
-//! Source: kafka.md 4.8 (LeaveGroup), KIP-345.
+//! Source: docs/design/kafka.md#classic-groups (LeaveGroup), KIP-345.
 
 use api::error::GroupError;
 use model::time::Now;

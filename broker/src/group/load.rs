@@ -4,7 +4,7 @@
 //! Never: answers anything; writes anything.
 //! Invariants: the last record of a key wins; a commit to an earlier topic of the same name is none; restored members keep generation and assignment and get a whole
 //! session, so that a quick restart does not rebalance.
-//! Source: kafka.md 4.8 (last paragraph).
+//! Source: docs/design/kafka.md#classic-groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,7 +3,7 @@
 //! Owns: [`OffsetTable`] and who may commit.
 //! Never: shows an offset whose record is not durable.
 //! Invariants: of two writes to one offset the later one wins, whatever the order of their reports.
-//! Source: kafka.md 4.8 (OffsetCommit, OffsetFetch).
+//! Source: docs/design/kafka.md#classic-groups (OffsetCommit, OffsetFetch).
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -3,7 +3,7 @@
 //! Owns: what is still in the log although its topic is gone.
 //! Never: writes a tombstone behind a newer commit of the same offset: that would take it along.
 //! Invariants: an offset is owed only after a commit of it was in memory, so that memory bounds what is owed.
-//! Source: kafka.md 4.8; architecture.md decision 9.
+//! Source: docs/design/kafka.md#classic-groups; docs/design/kafka.md#internal-topics.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

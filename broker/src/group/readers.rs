@@ -4,7 +4,7 @@
 //! Never: lets two members read one partition: the next one waits until the last one has given it up.
 //! Invariants: `statics`, `owners`, `subscriptions`, `bytes` and `said` mirror the members; an answer follows the records of
 //! everything that it says.
-//! Source: kafka.md 4.15; KIP-848.
+//! Source: docs/design/kafka.md#newer-protocols; KIP-848.
 
 mod assign;
 mod beat;

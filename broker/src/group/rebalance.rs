@@ -5,7 +5,7 @@
 //! Never: reads a request.
 //! Invariants: a generation begins only when every member in it has joined or is static; dynamic members that
 //! did not rejoin before the rebalance timeout are gone.
-//! Source: kafka.md 4.8 (JoinGroup, session refresh), KIP-134 (initial delay).
+//! Source: docs/design/kafka.md#classic-groups (JoinGroup, session refresh), KIP-134 (initial delay).
 
 use std::time::Duration;
 

@@ -3,7 +3,8 @@
 //! Owns: encoding of the versions we write, decoding of the versions we read.
 //! Never: panics or over-allocates on bytes that were read; keeps state.
 //! Invariants: what is written decodes to the same; every text fits a 16-bit length.
-//! Source: kafka.md 4.8, docs/format.md; the schemas `OffsetCommitKey`/`Value` v0 to v4 and `GroupMetadataKey`/`Value` v0 to v4.
+//! Source: docs/design/kafka.md#classic-groups, docs/format.md#committed-offsets; the schemas `OffsetCommitKey`/`Value` v0 to
+//! v4 and `GroupMetadataKey`/`Value` v0 to v4.
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: finding or making the group that a request names.
 //! Never: applies a group's own rules.
 //! Invariants: every request is answered once, here or by what it started.
-//! Source: kafka.md 4.8.
+//! Source: docs/design/kafka.md#classic-groups.
 
 use api::error::GroupError;
 use api::group::{Commit, Join, Leave, MemberKey, Sync};

@@ -3,7 +3,7 @@
 //! Owns: [`Group`], its phases and the bookkeeping that keeps its indexes consistent.
 //! Never: decides when to rebalance; `join`, `rebalance`, `sync` and `leave` do.
 //! Invariants: `statics` and `supported` mirror `members`; the leader is a member; an `Empty` group has none.
-//! Source: kafka.md 4.8.
+//! Source: docs/design/kafka.md#classic-groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,7 +31,7 @@ const GROUP_BYTES: usize = 512;
 const MEMBER_BYTES: usize = 1_024;
 
 model::transitions! {
-    /// Life of a group.  spec: kafka.md 4.8
+    /// Life of a group.  spec: docs/design/kafka.md#classic-groups
     pub enum Phase {
         /// No members.
         Empty => [PreparingRebalance, Consumer, Streams, Dead],

@@ -3,7 +3,8 @@
 //! Owns: reading both, and writing an assignment, for a group that moves from one protocol to the other.
 //! Never: keeps user data; panics or over-allocates on any input.
 //! Invariants: the result is `None` unless everything was read.
-//! Source: kafka.md 4.8; the schemas `ConsumerProtocolSubscription` and `ConsumerProtocolAssignment` v0 to v3.
+//! Source: docs/design/kafka.md#classic-groups; the schemas `ConsumerProtocolSubscription` and `ConsumerProtocolAssignment` v0
+//! to v3.
 
 #[cfg(test)]
 mod tests;

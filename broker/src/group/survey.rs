@@ -3,7 +3,7 @@
 //! Owns: how a piece ends and the next goes on.
 //! Never: walks more than was asked for.
 //! Invariants: every durable commit is in one row, whatever the size of the pieces.
-//! Source: gateway.md 2.
+//! Source: docs/design/gateway.md#meters.
 
 use std::ops::Bound;
 

@@ -3,7 +3,7 @@
 //! Owns: parking of followers, the leader's assignment and its record.
 //! Never: interprets an assignment.
 //! Invariants: an assignment is shown to nobody before its record is durable.
-//! Source: kafka.md 4.8 (SyncGroup, Heartbeat).
+//! Source: docs/design/kafka.md#classic-groups (SyncGroup, Heartbeat).
 
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 //! Owns: [`Bench`], a coordinator with a clock, a log and the replies it gave.
 //! Never: looks into the coordinator, except to check bounds.
 //! Invariants: every ticket is answered at most once.
-//! Source: kafka.md 4.8.
+//! Source: docs/design/kafka.md#classic-groups.
 
 mod admin;
 mod expiry;

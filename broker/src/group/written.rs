@@ -3,7 +3,7 @@
 //! Owns: the consequences of every [`Write`], durable or not.
 //! Never: starts a write on behalf of a client.
 //! Invariants: every write with an origin answers it exactly once.
-//! Source: kafka.md 4.8; architecture.md section 5.
+//! Source: docs/design/kafka.md#classic-groups; docs/design/runtime.md#contracts.
 
 use std::collections::BTreeMap;
 

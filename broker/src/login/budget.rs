@@ -3,7 +3,7 @@
 //! Owns: the budgets per address and name, and per network.
 //! Never: counts by name alone: a stranger could then lock any user out.
 //! Invariants: a guess is charged before it is checked, so parallel and abandoned connections gain nothing.
-//! Source: security.md section 5; ADR-0025.
+//! Source: docs/design/security.md#authentication; ADR-0025.
 
 use std::net::IpAddr;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Owns: [`Recent`].
 //! Never: grows beyond two generations, whatever strangers send.
 //! Invariants: an entry is found for its lifetime, unless a whole generation of newer entries was written meanwhile.
-//! Source: security.md V4.
+//! Source: docs/design/security.md#invariants (V4).
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Owns: who may do that, and the text of a token.
 //! Never: lets a token make another, which would outlive its revocation.
 //! Invariants: a token does not outlast the credential of its creator; other users' tokens look as if they did not exist (V3).
-//! Source: security.md section 5; ADR-0025.
+//! Source: docs/design/security.md#authentication; ADR-0025.
 
 use std::time::Duration;
 

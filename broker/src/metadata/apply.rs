@@ -3,7 +3,7 @@
 //! Owns: the one function that changes metadata, live, on replay and after a snapshot alike.
 //! Never: checks what depends on this broker's own configuration: brokers may differ in that, but not here.
 //! Invariants: total: every command gives an image, also one that a newer or broken proposer made.
-//! Source: reliability.md 1.11, kafka.md 4.5.
+//! Source: docs/design/metadata.md#state-machine, docs/design/kafka.md#leader-epochs.
 
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 //! Owns: [`Catalogue`] for [`Image`].
 //! Never: copies the whole image.
 //! Invariants: topics come in name order.
-//! Source: gateway.md section 1.
+//! Source: docs/design/gateway.md#structure.
 
 use std::ops::Bound;
 

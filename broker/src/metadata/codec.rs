@@ -4,7 +4,7 @@
 //! Never: panics or allocates beyond the input on any bytes.
 //! Invariants: the same image encodes to the same bytes on every broker; a record that must be understood
 //! and is not is an error, never skipped.
-//! Source: reliability.md 1.10, 1.11.
+//! Source: docs/design/metadata.md#life-cycle, docs/design/metadata.md#state-machine.
 
 mod access;
 pub mod command;

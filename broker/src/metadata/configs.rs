@@ -4,7 +4,7 @@
 //! Never: parses configuration files; the root package does and checks values with [`check_broker_value`].
 //! Invariants: names are unique per table; every default passes its own check; documentation pages are
 //! generated from these tables.
-//! Source: kafka.md 4.12; Apache Kafka's documentation of topic and broker configs for names and defaults.
+//! Source: docs/design/kafka.md#configs; Apache Kafka's documentation of topic and broker configs for names and defaults.
 
 pub mod broker_keys;
 pub mod canonical;

@@ -3,7 +3,7 @@
 //! Owns: the secret behind their salts, and a count of what real challenges look like.
 //! Never: changes the secret: salts that changed while those of real users stayed would give the real ones away.
 //! Invariants: a name gets the same decoy on every core and after every start.
-//! Source: security.md section 5.
+//! Source: docs/design/security.md#authentication.
 
 use crypto::scram::{Hash, Shape, Verifier};
 use crypto::{Fingerprint, Fingerprints};

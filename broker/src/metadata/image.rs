@@ -5,7 +5,7 @@
 //! Never: decides anything; `apply` makes a new image from an old one.
 //! Invariants: every topic is in the id, name and collision maps or in none; a deleted id never names a
 //! live topic; cloning shares all trees.
-//! Source: reliability.md 1.11.
+//! Source: docs/design/metadata.md#state-machine.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -3,7 +3,7 @@
 //! Owns: their partitions and configs when they are made.
 //! Never: makes them: offsets at the first start, transactions when somebody looks for their coordinator.
 //! Invariants: durability is named, so that a broker-wide default of memory does not reach what coordinators write.
-//! Source: kafka.md 3.8; architecture.md section 10.
+//! Source: docs/design/kafka.md#internal-topics; docs/design/interface.md#conventions.
 
 use api::audit::AUDIT_TOPIC;
 use api::metadata::NewTopic;

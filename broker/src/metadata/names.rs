@@ -3,7 +3,7 @@
 //! Owns: internal names, the collision form.
 //! Never: looks at existing topics.
 //! Invariants: a legal name is a legal directory and metric name.
-//! Source: kafka.md 4.6.
+//! Source: docs/design/kafka.md#topics.
 
 use api::audit::AUDIT_TOPIC;
 pub use api::metadata::check_topic_name as check;

@@ -3,7 +3,7 @@
 //! Owns: automatic assignment.
 //! Never: looks at load; leadership balance is a later, explicit step.
 //! Invariants: depends on nothing but its arguments; replicas of a partition are distinct.
-//! Source: reliability.md 1.10 (placement), kafka.md 4.12.
+//! Source: docs/design/metadata.md#life-cycle (placement), docs/design/kafka.md#configs.
 
 use model::ids::{BrokerId, TopicId};
 

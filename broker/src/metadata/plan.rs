@@ -3,7 +3,7 @@
 //! Owns: every rule that a metadata request must satisfy before it is proposed; defaults and placement.
 //! Never: changes an image.
 //! Invariants: a planned command applies, unless metadata changed in between; nothing depends on time or chance.
-//! Source: kafka.md 4.6, 4.12.
+//! Source: docs/design/kafka.md#topics, docs/design/kafka.md#configs.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ pub use alter::plan_alter;
 /// Checks one topic to be created and resolves its defaults. `id` must be fresh.
 ///
 /// # Errors
-/// Every rule of kafka.md 4.6 and 4.12 has its variant.
+/// Every rule of docs/design/kafka.md#topics, docs/design/kafka.md#configs has its variant.
 pub fn plan_create(
     image: &Image,
     config: &BrokerConfig,

@@ -3,7 +3,7 @@
 //! Owns: [`QuotaTable`], a part of the image; what may be set; the order of precedence.
 //! Never: charges anybody; `quota` does.
 //! Invariants: an entity in the table has a quota at least; of each quota the first that matches applies, in Kafka's eight steps.
-//! Source: KIP-13, KIP-55, KIP-257, KIP-546, KIP-612; security.md 8.
+//! Source: KIP-13, KIP-55, KIP-257, KIP-546, KIP-612; docs/design/security.md#limits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -3,7 +3,7 @@
 //! Owns: turning config text into numbers.
 //! Never: fails: values were checked when they were set, and a value that does not parse gives the default.
 //! Invariants: flush.messages and flush.ms only ever make a topic more durable.
-//! Source: kafka.md 4.12, reliability.md 2.2.
+//! Source: docs/design/kafka.md#configs, docs/design/storage.md#layout.
 
 use std::num::NonZeroU64;
 

@@ -3,7 +3,7 @@
 //! Owns: the worlds the tests start from.
 //! Never: touches files or clocks.
 //! Invariants: every seed is fixed.
-//! Source: reliability.md 1.11, kafka.md 4.6 and 4.12.
+//! Source: docs/design/metadata.md#state-machine, docs/design/kafka.md#topics, docs/design/kafka.md#configs.
 #![expect(clippy::cast_possible_truncation, reason = "test sizes are small")]
 
 mod applying;

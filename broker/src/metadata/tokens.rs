@@ -3,7 +3,7 @@
 //! Owns: [`Token`], the bounds, and when expired tokens are removed.
 //! Never: keeps the text of a token.
 //! Invariants: the user of every token exists.
-//! Source: security.md section 5; ADR-0025.
+//! Source: docs/design/security.md#authentication; ADR-0025.
 
 use api::error::MetadataError;
 use api::token::TokenView;

@@ -3,7 +3,7 @@
 //! Owns: [`User`], and how one changes.
 //! Never: keeps a password, or what could be used as one.
 //! Invariants: a user has a credential for at least one mechanism.
-//! Source: security.md sections 3 and 5.
+//! Source: docs/design/security.md#structure, docs/design/security.md#authentication.
 
 use api::error::MetadataError;
 use api::login::{CredentialChange, Mechanism, UserView};

@@ -3,7 +3,7 @@
 //! Owns: the answer to `TopicCommand::Describe`.
 //! Never: creates topics.
 //! Invariants: every topic asked for is answered, found or not, in the order asked for.
-//! Source: kafka.md 4.6.
+//! Source: docs/design/kafka.md#topics.
 
 use api::error::MetadataError;
 use api::metadata::{MetadataView, PartitionView, TopicFilter, TopicKey, TopicView};

@@ -3,7 +3,7 @@
 //! Owns: size, timestamp, key and well-formedness rules, in Kafka's order.
 //! Never: appends; asks about producers (the store does).
 //! Invariants: a refused batch left no trace.
-//! Source: kafka.md 3.2, 3.5.
+//! Source: docs/design/kafka.md#validation, docs/design/kafka.md#timestamps.
 
 use api::error::{AppendError, FAULTY_RECORDS_MAX};
 use api::partition::{HeaderFound, Scrutiny};
@@ -93,7 +93,7 @@ impl TimeSpan {
     }
 }
 
-/// Timestamps that a topic takes now, ms. -1 means "no timestamp" and is legal (kafka.md 3.5).
+/// Timestamps that a topic takes now, ms. -1 means "no timestamp" and is legal (docs/design/kafka.md#timestamps).
 #[derive(Clone, Copy)]
 struct TimeRange {
     first: i64,
@@ -116,7 +116,7 @@ impl AppendRules {
     /// Judges one batch from a client.
     ///
     /// # Errors
-    /// The first rule that is broken, in the order of kafka.md 3.2.
+    /// The first rule that is broken, in the order of docs/design/kafka.md#validation.
     pub fn check(&self, examined: Examined<'_>, wall: Timestamp) -> Result<Judged, AppendError> {
         let info = examined.info;
         self.check_size(info)?;

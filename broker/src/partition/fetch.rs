@@ -3,7 +3,7 @@
 //! Owns: fencing, divergence and range of a fetch.
 //! Never: parks; says what the fetch would have to wait for.
 //! Invariants: nothing leaves that the watermark does not show.
-//! Source: kafka.md 3.3 (read rules), 4.4, 4.5; KIP-320.
+//! Source: docs/design/kafka.md#indexes (read rules), docs/design/kafka.md#fetch, docs/design/kafka.md#leader-epochs; KIP-320.
 
 use api::error::{PartitionError, ReadError};
 use api::partition::{Fetch, Fetched, Isolation, Records};

@@ -3,7 +3,7 @@
 //! Owns: the rules of ListOffsets, OffsetForLeaderEpoch and DeleteRecords for one partition.
 //! Never: parks.
 //! Invariants: no answer names an offset above the high watermark, except the end of the present epoch.
-//! Source: kafka.md 4.5, 4.7, 4.12.
+//! Source: docs/design/kafka.md#leader-epochs, docs/design/kafka.md#offset-lookup, docs/design/kafka.md#configs.
 
 use api::error::{DeleteRecordsError, ReadError};
 use api::partition::{EpochEnd, ListOffset, ListedOffset, OffsetQuery};

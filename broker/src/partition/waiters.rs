@@ -4,7 +4,7 @@
 //! for the device, deletions that wait for the manifest.
 //! Never: answers; hands waiters back to the shard, which does.
 //! Invariants: appends are ordered by their last offset; a parked fetch is found by its origin.
-//! Source: architecture.md section 6, kafka.md 4.3, 4.4.2.
+//! Source: ARCHITECTURE.md#produce, docs/design/kafka.md#produce, docs/design/kafka.md#fetch.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -3,7 +3,7 @@
 //! Owns: high watermark and last stable offset, decided from what the log has stored.
 //! Never: performs I/O, looks at records; moves backwards.
 //! Invariants: log start <= last stable offset <= high watermark <= what is stored <= log end.
-//! Source: kafka.md 4.4.2 and 4.4.5, reliability.md 1.4; KIP-98 (last stable offset).
+//! Source: docs/design/kafka.md#fetch, docs/design/storage.md#write-path; KIP-98 (last stable offset).
 
 use api::partition::Isolation;
 use model::offset::{LeaderEpoch, Offset};

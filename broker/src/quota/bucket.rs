@@ -3,7 +3,7 @@
 //! Owns: [`Bucket`]: a balance that fills with time and may fall below zero.
 //! Never: refuses a charge.
 //! Invariants: the balance is at most what the quota gives in its window.
-//! Source: KIP-599 (token bucket), KIP-13 (window); security.md 8.
+//! Source: KIP-599 (token bucket), KIP-13 (window); docs/design/security.md#limits.
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! Owns: one rule per command, and the form of each refusal.
 //! Never: has a default: a new command does not compile until it has a rule (V8).
 //! Invariants: a right is judged by the name, before anything is looked up (V3).
-//! Source: docs/rights.md, which follows Apache Kafka 4; KAFKA-18813.
+//! Source: docs/rights.md#what-each-api-needs, which follows Apache Kafka 4; KAFKA-18813.
 #![warn(clippy::wildcard_enum_match_arm)]
 
 mod cluster;

@@ -3,7 +3,7 @@
 //! Owns: what is answered from the image at once and what is proposed.
 //! Never: changes the image; checks are `metadata`'s.
 //! Invariants: validate-only proposes nothing; a request whose elements are all refused proposes nothing.
-//! Source: kafka.md 4.6, 4.12.
+//! Source: docs/design/kafka.md#topics, docs/design/kafka.md#configs.
 
 use std::collections::BTreeSet;
 

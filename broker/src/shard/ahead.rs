@@ -3,7 +3,7 @@
 //! Owns: from how many partitions on that is worth it, and at how many commands.
 //! Never: changes anything, answers anything.
 //! Invariants: none; leaving it out costs time only.
-//! Source: performance.md P15; `docs/investigations/2026-11-ten-thousand-partitions.md`.
+//! Source: docs/performance.md#all-numbers (P15); `docs/investigations/2026-11-ten-thousand-partitions.md`.
 
 use api::{Command, PartitionCommand};
 use model::limits::pump::COMMANDS_AHEAD;

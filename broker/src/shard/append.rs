@@ -4,7 +4,8 @@
 //! Never: answers a waiting append before its last offset is below the high watermark (A8).
 //! Invariants: a refused batch is not in the log. A batch that is in the log is answered when it is durable, however long
 //! that takes: no deadline of a client makes it look refused, since a client without sequences would send it again.
-//! Source: architecture.md section 6; kafka.md 3.2, 4.3, 4.9.
+//! Source: ARCHITECTURE.md#produce; docs/design/kafka.md#validation, docs/design/kafka.md#produce,
+//! docs/design/kafka.md#idempotence.
 
 use api::error::{AppendError, PartitionError, TransactionError};
 use api::metadata::TopicKey;

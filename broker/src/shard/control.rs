@@ -3,7 +3,7 @@
 //! Owns: order of deltas, outcome of proposals.
 //! Never: answers a metadata change before it is applied here (the control core waits for all cores).
 //! Invariants: `Applied` follows everything the delta caused in the store.
-//! Source: architecture.md section 1, reliability.md 1.11.
+//! Source: docs/design/runtime.md#threads, docs/design/metadata.md#state-machine.
 
 use model::ids::MetaIndex;
 use model::time::Now;

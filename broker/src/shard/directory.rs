@@ -3,7 +3,7 @@
 //! Owns: which partitions this shard leads, which logs are strays.
 //! Never: creates or deletes logs.
 //! Invariants: a log is served or a stray, never both; `logs` and `by_name` hold the same.
-//! Source: architecture.md section 5; reliability.md 2.4.
+//! Source: docs/design/runtime.md#contracts; docs/design/recovery.md#verdicts.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

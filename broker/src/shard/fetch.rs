@@ -4,7 +4,7 @@
 //! Never: decides what is visible; `partition::fetch` does.
 //! Invariants: one input causes a bounded number of retries, and one round of searches by time; a fetch that waits for the device is
 //! answered by it, whatever its deadline, so that short deadlines cannot starve a reader.
-//! Source: kafka.md 4.4.
+//! Source: docs/design/kafka.md#fetch.
 
 use std::collections::VecDeque;
 

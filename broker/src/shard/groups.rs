@@ -3,7 +3,7 @@
 //! Owns: which partition keeps what a command is about; the way from a guest's records into a log, and of its report back.
 //! Never: knows the rules of a group or a transaction; `group` and `txn` do.
 //! Invariants: every append that a host asks for is reported to it.
-//! Source: kafka.md 4.8; architecture.md decision 9.
+//! Source: docs/design/kafka.md#classic-groups; docs/design/kafka.md#internal-topics.
 
 use api::access::{Operation, Principal, Resource};
 use api::audit::AuditError;

@@ -3,7 +3,7 @@
 //! Owns: the way of their commands to `login` and to the metadata log.
 //! Never: judges a proof; `login` does.
 //! Invariants: a token is shown only after it is committed.
-//! Source: security.md section 5; kafka.md 4.11.
+//! Source: docs/design/security.md#authentication; docs/design/security.md#authentication.
 
 use api::login::CredentialChange;
 use api::token::TokenError;

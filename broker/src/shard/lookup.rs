@@ -3,7 +3,7 @@
 //! Owns: parking of lookups until the device answered, of deletions until they are durable.
 //! Never: decides what the answer is; `partition::lookup` does.
 //! Invariants: a deletion is answered only after `LogStartMoved`; searches by time take turns with everything else.
-//! Source: kafka.md 4.5, 4.7, 4.12.
+//! Source: docs/design/kafka.md#leader-epochs, docs/design/kafka.md#offset-lookup, docs/design/kafka.md#configs.
 
 use api::error::{DeleteRecordsError, PartitionError, ReadError};
 use api::metadata::TopicKey;

@@ -3,7 +3,7 @@
 //! Owns: the present and the next block, whoever waits for one.
 //! Never: hands an id out twice; a block is used by one shard of one process only.
 //! Invariants: at most one block is being asked for; waiters are bounded and have a deadline.
-//! Source: KIP-98, KIP-730; kafka.md 4.9, 4.10.
+//! Source: KIP-98, KIP-730; docs/design/kafka.md#idempotence, docs/design/kafka.md#transactions.
 
 use std::collections::VecDeque;
 use std::ops::Range;

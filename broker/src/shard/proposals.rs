@@ -3,7 +3,7 @@
 //! Owns: which client waits for which proposal, and what its answer will be.
 //! Never: applies a change; the delta does.
 //! Invariants: every proposal is answered or expires, once; an answer after expiry is ignored; bounded.
-//! Source: reliability.md 1.11.
+//! Source: docs/design/metadata.md#state-machine.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Owns: which changes are proposed; what is refused because its client is in debt.
 //! Never: makes anybody wait; sessions do.
 //! Invariants: topics of one request are charged one after the other, so that one that exhausts the quota is the last one made.
-//! Source: kafka.md 4.14; KIP-546, KIP-599.
+//! Source: docs/design/kafka.md#quotas; KIP-546, KIP-599.
 
 use std::rc::Rc;
 

@@ -1,9 +1,9 @@
 //! Making the store agree with the metadata image.
 //!
 //! Owns: which logs exist, their configuration and leader epochs; what a recovered store is matched against.
-//! Never: deletes a log unless the image says that its topic was deleted (reliability.md 1.11).
+//! Never: deletes a log unless the image says that its topic was deleted (docs/design/metadata.md#state-machine).
 //! Invariants: after a delta every partition that this shard leads has a log with the image's settings.
-//! Source: reliability.md 1.11, 2.4; kafka.md 4.5.
+//! Source: docs/design/metadata.md#state-machine, docs/design/recovery.md#verdicts; docs/design/kafka.md#leader-epochs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

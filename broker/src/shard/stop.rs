@@ -3,7 +3,7 @@
 //! Owns: its phases, and what becomes of requests that still wait.
 //! Never: reports before the store says that everything is durable.
 //! Invariants: every command got its answer before `Stopped`.
-//! Source: reliability.md 2.4 (clean marker).
+//! Source: docs/design/recovery.md#verdicts (clean marker).
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! Owns: what a row of a partition says.
 //! Never: walks more than a bounded piece at a time.
 //! Invariants: rows are in the order of partitions.
-//! Source: gateway.md 2.
+//! Source: docs/design/gateway.md#meters.
 
 use api::survey::PartitionRow;
 use api::{Origin, SurveyCommand, SurveyReply};

@@ -4,7 +4,7 @@
 //! Never: knows the rules of a transaction; `txn` does.
 //! Invariants: the first record of a producer in a transaction enters a partition only after the coordinator said so, and answers and
 //! markers of one coordinator arrive in the order in which it made them: no record comes behind the marker of its transaction.
-//! Source: kafka.md 4.10; messaging.md 2.6; KIP-890.
+//! Source: docs/design/kafka.md#transactions; docs/design/kafka.md#transactions; KIP-890.
 
 use std::collections::BTreeMap;
 

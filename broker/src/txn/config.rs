@@ -3,7 +3,7 @@
 //! Owns: [`TransactionConfig`].
 //! Never: parses anything; values come from the broker's configs or are named constants here.
 //! Invariants: every bound is above zero.
-//! Source: kafka.md 4.10 and appendix A.
+//! Source: docs/design/kafka.md#transactions, docs/design/kafka.md#configs.
 
 use std::time::Duration;
 

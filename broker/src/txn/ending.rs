@@ -3,7 +3,7 @@
 //! Owns: outcomes, whether a producer or the clock wants them; which markers are still to be written.
 //! Never: wants a marker before the outcome is durable; forgets one.
 //! Invariants: an outcome never changes; the next transaction begins when all partitions know of the last one.
-//! Source: kafka.md 4.10; KIP-98, KIP-890.
+//! Source: docs/design/kafka.md#transactions; KIP-98, KIP-890.
 
 use api::error::{AppendError, PartitionError, TransactionError};
 use api::transaction::{End, Enrolment, Identity, NamedPartition, TransactionReply};

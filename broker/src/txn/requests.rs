@@ -3,7 +3,7 @@
 //! Owns: [`Request`]; producers that begin, partitions that join; who waits for the end of a transaction.
 //! Never: ends a transaction; `ending` does.
 //! Invariants: every request is answered once: now, when its record is durable, or when the transaction before it has ended.
-//! Source: kafka.md 4.10.
+//! Source: docs/design/kafka.md#transactions.
 
 use api::Origin;
 use api::error::TransactionError;

@@ -3,7 +3,7 @@
 //! Owns: the decision tables of InitProducerId, EndTxn and of partitions that join.
 //! Never: changes anything.
 //! Invariants: depends on nothing but its arguments.
-//! Source: kafka.md 4.10.
+//! Source: docs/design/kafka.md#transactions.
 
 use api::error::TransactionError;
 use api::transaction::{End, Enrolment, Identity, Wanted};

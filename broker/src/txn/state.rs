@@ -3,7 +3,7 @@
 //! Owns: [`Stored`], which is what its record says; [`Transaction`], with what only memory knows; its writes and deadlines.
 //! Never: decides what a request means; `rules` does.
 //! Invariants: `stored` is what the log will say when all writes are durable; a refused write takes its change back.
-//! Source: kafka.md 4.10.
+//! Source: docs/design/kafka.md#transactions.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -24,7 +24,7 @@ use super::requests::{Joining, Waiting};
 use crate::coordinator::{Deadline, Desk, WriteId};
 
 model::transitions! {
-    /// Life of a transactional id.  spec: kafka.md 4.10
+    /// Life of a transactional id.  spec: docs/design/kafka.md#transactions
     pub enum Phase {
         /// Its producer began, and wrote nothing yet.
         Empty => [Empty, Ongoing, PrepareAbort],

@@ -1,4 +1,5 @@
-//! Tests of transactions: the decision tables of kafka.md 4.10 as data, then whole lives with a log that works, fails or stalls.
+//! Tests of transactions: the decision tables of docs/design/kafka.md#transactions as data, then whole lives with a log that
+//! works, fails or stalls.
 
 mod lives;
 mod tables;

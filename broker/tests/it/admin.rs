@@ -3,7 +3,7 @@
 //! Owns: what is proposed and what the client is told.
 //! Never: tests each rule of planning; unit tests of `metadata` do.
 //! Invariants: none.
-//! Source: kafka.md 4.12, reliability.md 1.11.
+//! Source: docs/design/kafka.md#configs, docs/design/metadata.md#state-machine.
 
 use std::time::Duration;
 

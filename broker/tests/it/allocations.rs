@@ -3,7 +3,7 @@
 //! Owns: the ratchet of allocations in `Shard::handle` and `Shard::poll_output`.
 //! Never: counts what the test or the disk in memory allocates.
 //! Invariants: the limits may only fall.
-//! Source: performance.md section 5 (what is repeatable is held by a ratchet).
+//! Source: docs/performance-method.md#what-is-measured-and-how (what is repeatable is held by a ratchet).
 
 use std::time::Duration;
 

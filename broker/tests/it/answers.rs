@@ -3,7 +3,8 @@
 //! Owns: who asked and was not answered yet.
 //! Never: judges what an answer says; the other modules do.
 //! Invariants: the same seed gives the same history.
-//! Source: architecture.md section 5 (one reply per command); kafka.md 4.3, 4.4.2, 4.8.
+//! Source: docs/design/runtime.md#contracts (one reply per command); docs/design/kafka.md#produce, docs/design/kafka.md#fetch,
+//! docs/design/kafka.md#classic-groups.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

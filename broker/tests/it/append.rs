@@ -3,7 +3,8 @@
 //! Owns: durability waits, idempotence, the rules of a topic.
 //! Never: looks into a segment.
 //! Invariants: none.
-//! Source: kafka.md 3.2, 4.3, 4.9; reliability.md 2.2.
+//! Source: docs/design/kafka.md#validation, docs/design/kafka.md#produce, docs/design/kafka.md#idempotence;
+//! docs/design/storage.md#layout.
 
 use std::time::Duration;
 

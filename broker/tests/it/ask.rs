@@ -3,7 +3,7 @@
 //! Owns: builders of batches and commands, and taking replies apart.
 //! Never: asserts more than that a reply is of its command's kind.
 //! Invariants: none.
-//! Source: kafka.md section 4.
+//! Source: docs/design/kafka.md#requests.
 
 use api::error::{AppendError, MetadataError, ReadError};
 use api::metadata::{ConfigChange, ConfigOp, ConfigResource, NewTopic, TopicKey};

@@ -3,7 +3,7 @@
 //! Owns: a model of one partition and one group, compared with the shard after every crash.
 //! Never: depends on which of the unanswered requests survived.
 //! Invariants: the same seed gives the same history.
-//! Source: architecture.md A8, reliability.md 2.2, 2.5.
+//! Source: ARCHITECTURE.md#invariants (A8), docs/design/storage.md#layout, docs/design/recovery.md#steps.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

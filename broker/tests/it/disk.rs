@@ -3,7 +3,7 @@
 //! Owns: open files, I/O that is held back.
 //! Never: loses or reorders what it carries out.
 //! Invariants: what is held back has not touched the disk.
-//! Source: architecture.md A3.
+//! Source: ARCHITECTURE.md#invariants (A3).
 
 use std::collections::VecDeque;
 

@@ -3,7 +3,7 @@
 //! Owns: everything a reader may observe.
 //! Never: decodes records.
 //! Invariants: none.
-//! Source: kafka.md 3.3, 4.4, 4.5.
+//! Source: docs/design/kafka.md#indexes, docs/design/kafka.md#fetch, docs/design/kafka.md#leader-epochs.
 
 use std::time::Duration;
 

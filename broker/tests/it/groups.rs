@@ -4,7 +4,7 @@
 //! Owns: what depends on the log of the offsets topic.
 //! Never: tests the rules of a group; unit tests of `group` do.
 //! Invariants: none.
-//! Source: kafka.md 4.8.
+//! Source: docs/design/kafka.md#classic-groups.
 
 use std::time::Duration;
 

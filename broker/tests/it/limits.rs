@@ -3,7 +3,7 @@
 //! Owns: what happens at the edges.
 //! Never: repeats the everyday cases of the other modules.
 //! Invariants: none.
-//! Source: architecture.md A9; kafka.md 4.4, 4.12.
+//! Source: ARCHITECTURE.md#invariants (A9); docs/design/kafka.md#fetch, docs/design/kafka.md#configs.
 
 use std::time::Duration;
 

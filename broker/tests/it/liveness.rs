@@ -3,7 +3,7 @@
 //! Owns: answers in rare states that clients act upon.
 //! Never: looks inside the shard.
 //! Invariants: none.
-//! Source: kafka.md 4.6 (a broker list is never empty), 4.16; KIP-98.
+//! Source: docs/design/kafka.md#topics (a broker list is never empty), docs/design/kafka.md#errors; KIP-98.
 
 use std::sync::Arc;
 

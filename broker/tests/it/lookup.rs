@@ -3,7 +3,7 @@
 //! Owns: ListOffsets, OffsetForLeaderEpoch, DeleteRecords.
 //! Never: looks at an index file.
 //! Invariants: none.
-//! Source: kafka.md 4.5, 4.7, 4.12.
+//! Source: docs/design/kafka.md#leader-epochs, docs/design/kafka.md#offset-lookup, docs/design/kafka.md#configs.
 
 use api::error::{DeleteRecordsError, PartitionError, ReadError};
 use api::partition::{

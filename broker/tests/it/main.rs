@@ -3,7 +3,8 @@
 //! Owns: the tests of `broker::Shard`.
 //! Never: looks inside; asks by command and reads replies.
 //! Invariants: no clock, no thread, no sleep: time and completions move when a test says so.
-//! Source: architecture.md sections 5 and 6; kafka.md section 4; reliability.md 1.11, 2.2, 2.4.
+//! Source: docs/design/runtime.md#contracts, ARCHITECTURE.md#produce; docs/design/kafka.md#requests;
+//! docs/design/metadata.md#state-machine, docs/design/storage.md#layout, docs/design/recovery.md#verdicts.
 #![forbid(unsafe_code)]
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Owns: the view of topics and brokers through a shard.
 //! Never: tests the rules of names; unit tests of `metadata` do.
 //! Invariants: none.
-//! Source: kafka.md 4.6.
+//! Source: docs/design/kafka.md#topics.
 
 use std::time::Duration;
 

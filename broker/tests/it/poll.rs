@@ -3,7 +3,7 @@
 //! Owns: what wakes a parked fetch: data, durability, its deadline, a cancellation.
 //! Never: tests what is visible; `fetch` does.
 //! Invariants: none.
-//! Source: kafka.md 4.4.2.
+//! Source: docs/design/kafka.md#fetch.
 
 use std::time::Duration;
 

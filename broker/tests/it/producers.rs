@@ -3,7 +3,7 @@
 //! Owns: blocks, waiters.
 //! Never: appends.
 //! Invariants: none.
-//! Source: KIP-98; kafka.md 4.9.
+//! Source: KIP-98; docs/design/kafka.md#idempotence.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Owns: [`Rig`], the pump that carries out what the shard wants.
 //! Never: judges; tests do.
 //! Invariants: when a call returns, everything that could happen without time or a release has happened.
-//! Source: architecture.md section 5.
+//! Source: docs/design/runtime.md#contracts.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

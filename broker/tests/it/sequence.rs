@@ -3,7 +3,7 @@
 //! Owns: duplicates, gaps and fenced epochs, also across a crash.
 //! Never: asks for producer ids; `producers` does.
 //! Invariants: none.
-//! Source: KIP-98, kafka.md 4.9.
+//! Source: KIP-98, docs/design/kafka.md#idempotence.
 
 use std::time::Duration;
 

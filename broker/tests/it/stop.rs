@@ -3,7 +3,7 @@
 //! Owns: answers around a stop, the clean marker.
 //! Never: looks at manifest bytes; recovery says whether a stop was clean.
 //! Invariants: none.
-//! Source: reliability.md 2.4.
+//! Source: docs/design/recovery.md#verdicts.
 
 use std::time::Duration;
 

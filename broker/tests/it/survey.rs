@@ -3,7 +3,7 @@
 //! Owns: what rows say, and that pieces of any size add up to the whole.
 //! Never: part of the product.
 //! Invariants: none.
-//! Source: gateway.md 2.
+//! Source: docs/design/gateway.md#meters.
 
 use api::error::GroupError;
 use api::group::{Commit, GroupState, MemberKey, OffsetToCommit, Position};

@@ -3,7 +3,7 @@
 //! Owns: what readers of committed records see, and when.
 //! Never: repeats the coordinator's tables.
 //! Invariants: none.
-//! Source: kafka.md 3.7, 4.10; KIP-98, KIP-890.
+//! Source: docs/design/kafka.md#producer-state, docs/design/kafka.md#transactions; KIP-98, KIP-890.
 
 use std::sync::Arc;
 use std::time::Duration;

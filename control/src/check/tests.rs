@@ -3,7 +3,7 @@
 //! Owns: one test per verdict.
 //! Never: starts the executor.
 //! Invariants: none.
-//! Source: reliability.md 1.12.
+//! Source: docs/design/metadata.md#raft.
 
 use std::fs;
 use std::os::unix::fs::FileExt;

@@ -3,7 +3,7 @@
 //! Owns: telling lack of room from failure.
 //! Never: takes a failed flush for lack of room: what the device holds is unknown then (A10).
 //! Invariants: a file that found no room is gone again.
-//! Source: reliability.md 2.3 (I10), 2.7.
+//! Source: docs/design/storage.md#invariants (I10), docs/design/storage.md#disk-failures.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;

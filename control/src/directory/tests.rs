@@ -3,7 +3,7 @@
 //! Owns: creating, loading, left-overs of a crash.
 //! Never: simulates power cuts; the pure crate's tests do.
 //! Invariants: none.
-//! Source: reliability.md 2.1.
+//! Source: docs/design/storage.md#device-contract.
 
 use std::fs;
 use std::io;

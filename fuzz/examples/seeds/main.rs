@@ -3,7 +3,7 @@
 //! Owns: small valid inputs, made by the encoders of the product and of an independent client library.
 //! Never: removes an input that a fuzzer found.
 //! Invariants: the same sources give the same files.
-//! Source: reliability.md 4.3.
+//! Source: docs/design/testing.md#fuzzing.
 
 mod batches;
 mod coordinators;

@@ -3,7 +3,7 @@
 //! Owns: `rapidmq.v1.rs` and `descriptor.bin` in `gateway/src/grpc/generated`.
 //! Never: runs in a build of the broker.
 //! Invariants: the same files give the same code.
-//! Source: gateway.md section 5.
+//! Source: docs/design/gateway.md#grpc.
 
 use std::error::Error;
 use std::fs;

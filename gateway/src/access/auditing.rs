@@ -3,7 +3,7 @@
 //! Owns: the queue of logins, denials and operators' actions.
 //! Never: records what the guard has seen itself.
 //! Invariants: no request waits for it; events that are lost are counted in the log.
-//! Source: security.md section 9.
+//! Source: docs/design/security.md#audit.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

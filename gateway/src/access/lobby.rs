@@ -3,7 +3,7 @@
 //! Owns: their share of the connections, and the pace of their TLS handshakes.
 //! Never: refuses a newcomer, because then a flood would lock everybody out.
 //! Invariants: at most `STRANGERS_MAX` wait; beyond that the oldest of a crowded network is closed, or else the oldest of all.
-//! Source: security.md section 8 (V4).
+//! Source: docs/design/security.md#limits (V4).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;

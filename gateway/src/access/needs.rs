@@ -3,7 +3,7 @@
 //! Owns: [`Needs`], and its text in the OpenAPI document.
 //! Never: looks whether a resource exists (V3).
 //! Invariants: needs are judged before the query and the body of a request are read.
-//! Source: security.md section 6.3.
+//! Source: docs/design/security.md#authorization.
 
 use api::Problem;
 use api::access::{Operation, Resource};

@@ -3,7 +3,7 @@
 //! Owns: the TLS handshake, which credential of a request counts, the steps of a login.
 //! Never: believes a header about the client's address; accepts a secret that others could have read on its way.
 //! Invariants: every request brings its own credential, because a proxy sends those of many users over one connection.
-//! Source: security.md sections 4, 5 and 8; ADR-0026.
+//! Source: docs/design/security.md#tls, docs/design/security.md#authentication, docs/design/security.md#limits; ADR-0026.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::io;

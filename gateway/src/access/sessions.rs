@@ -3,7 +3,7 @@
 //! Owns: the open sessions, their bounds, the form of their cookie.
 //! Never: keeps the value of a cookie, only its hash; outlives the process.
 //! Invariants: one user cannot end the sessions of another by opening many.
-//! Source: gateway.md section 3; RFC 6265bis; ADR-0026.
+//! Source: docs/design/gateway.md#http; RFC 6265bis; ADR-0026.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! Owns: the share of each user who is connected.
 //! Never: applies on a broker without logins.
 //! Invariants: a share is half of the whole, so one login, even without rights, cannot shut the others out.
-//! Source: security.md sections 1 and 8.
+//! Source: docs/design/security.md#threats, docs/design/security.md#limits.
 
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};

@@ -3,7 +3,7 @@
 //! Owns: whether a login still holds, and what its principal may see of the gateway's memory.
 //! Never: remembers a verdict: every question goes to the newest metadata.
 //! Invariants: a denial does not depend on whether the resource exists (V3); without metadata everything is denied (V8).
-//! Source: security.md sections 5 and 6; ADR-0026.
+//! Source: docs/design/security.md#authentication, docs/design/security.md#authorization; ADR-0026.
 
 use std::cell::Cell;
 use std::rc::Rc;

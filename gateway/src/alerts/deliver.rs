@@ -4,7 +4,7 @@
 //! Never: waits long, or holds up the next judgement.
 //! Invariants: what could not be delivered is tried again at the next judgement; a secret stands only where the sink has it,
 //! whatever a series is called.
-//! Source: gateway.md section 7.
+//! Source: docs/design/gateway.md#health-and-alerts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

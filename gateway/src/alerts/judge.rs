@@ -4,7 +4,7 @@
 //! Never: fires for what is not known.
 //! Invariants: an alert ends when its condition does, its rule is gone, or nothing was heard of its series for long: a device
 //! that stands still says nothing either.
-//! Source: gateway.md section 7.
+//! Source: docs/design/gateway.md#health-and-alerts.
 
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 //! Owns: their form as data; changes of them, kept before they are answered.
 //! Never: shows a secret.
 //! Invariants: none.
-//! Source: gateway.md sections 3 and 7.
+//! Source: docs/design/gateway.md#http, docs/design/gateway.md#health-and-alerts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

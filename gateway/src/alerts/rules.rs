@@ -3,7 +3,7 @@
 //! Owns: [`Rule`], those that are built in.
 //! Never: fires for a moment: a rule has a time that its condition must last.
 //! Invariants: a rule has one limit, above or below.
-//! Source: gateway.md sections 6 and 7.
+//! Source: docs/design/gateway.md#metrics, docs/design/gateway.md#health-and-alerts.
 
 use std::collections::BTreeMap;
 

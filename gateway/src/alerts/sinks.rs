@@ -3,7 +3,7 @@
 //! Owns: [`Sink`], and the text of each form.
 //! Never: holds a secret: `{secret:NAME}` stands for a file in the folder of `alerts.secrets`.
 //! Invariants: a sink that is shown shows no secret.
-//! Source: gateway.md section 7; Alertmanager's API v2, PagerDuty's events v2.
+//! Source: docs/design/gateway.md#health-and-alerts; Alertmanager's API v2, PagerDuty's events v2.
 
 use api::Problem;
 use api::problem::BAD_BODY;

@@ -3,7 +3,7 @@
 //! Owns: when rules fire and end, what sinks are told.
 //! Never: part of the product.
 //! Invariants: none.
-//! Source: gateway.md section 7.
+//! Source: docs/design/gateway.md#health-and-alerts.
 
 use std::collections::BTreeMap;
 

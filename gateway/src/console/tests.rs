@@ -3,7 +3,7 @@
 //! Owns: what a browser gets.
 //! Never: part of the product.
 //! Invariants: none.
-//! Source: gateway.md section 8.
+//! Source: docs/design/gateway.md#console.
 
 use super::*;
 

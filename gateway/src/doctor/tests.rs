@@ -3,7 +3,7 @@
 //! Owns: what is taken out, and what stays.
 //! Never: part of the product.
 //! Invariants: none.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 use super::without_secrets;
 

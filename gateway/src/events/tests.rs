@@ -3,7 +3,7 @@
 //! Owns: filters, the bound.
 //! Never: part of the product.
 //! Invariants: no clock is read.
-//! Source: gateway.md section 7.
+//! Source: docs/design/gateway.md#health-and-alerts.
 
 use api::operator::EventValue;
 use api::{Event, Level};

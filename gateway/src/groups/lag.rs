@@ -3,7 +3,7 @@
 //! Owns: what is asked of the cores for that, times of records that were looked at, the pace of each group.
 //! Never: reads a record twice while its reader stands still.
 //! Invariants: what is not known is `None`, never 0; time grows while nothing is read.
-//! Source: gateway.md section 2.
+//! Source: docs/design/gateway.md#meters.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

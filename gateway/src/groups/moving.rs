@@ -3,7 +3,7 @@
 //! Owns: what moving would do, the move, the way back.
 //! Never: moves a group that has members: they would overwrite it with their next commit.
 //! Invariants: a place outside what a partition holds is refused or brought to its nearest end, never committed.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,7 +3,7 @@
 //! Owns: both directions.
 //! Never: changes a byte of a key or value.
 //! Invariants: what HTTP shows as text, JSON or base64 is the same bytes here.
-//! Source: gateway.md section 5.
+//! Source: docs/design/gateway.md#grpc.
 
 use api::problem::BODY_TOO_LARGE;
 use base64::Engine as _;

@@ -3,7 +3,7 @@
 //! Owns: hosts, origins, sizes.
 //! Never: part of the product.
 //! Invariants: no socket is opened.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 use hyper::Request;
 

@@ -3,7 +3,7 @@
 //! Owns: each check, sound and failed.
 //! Never: part of the product.
 //! Invariants: no clock is read.
-//! Source: gateway.md section 7.
+//! Source: docs/design/gateway.md#health-and-alerts.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Owns: stretches of time as people ask for them, series as JSON and as a table.
 //! Never: shows a gap as zero.
 //! Invariants: the first value of every series in an answer is of the same moment.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 use api::Problem;
 use api::problem::BAD_PARAMETER;

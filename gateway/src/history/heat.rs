@@ -3,7 +3,7 @@
 //! Owns: [`Heat`]: one row of counts per second.
 //! Never: keeps more than a quarter of an hour.
 //! Invariants: seconds without appends have no row.
-//! Source: gateway.md sections 2 and 8.
+//! Source: docs/design/gateway.md#meters, docs/design/gateway.md#console.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Owns: [`Ring`].
 //! Never: grows beyond its room.
 //! Invariants: a step without a value holds NaN.
-//! Source: gateway.md section 2.
+//! Source: docs/design/gateway.md#meters.
 
 use std::collections::VecDeque;
 

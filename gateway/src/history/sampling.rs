@@ -3,7 +3,7 @@
 //! Owns: what is noted each second from the cells, and every few seconds from a survey.
 //! Never: has two surveys under way; looks often while nobody does.
 //! Invariants: a rate is the difference of a counter over the time that really passed.
-//! Source: gateway.md section 2.
+//! Source: docs/design/gateway.md#meters.
 
 use std::cmp::Reverse;
 use std::rc::Rc;

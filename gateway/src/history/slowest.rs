@@ -3,7 +3,7 @@
 //! Owns: the slowest of each second of the last quarter of an hour; what devices and cores did meanwhile.
 //! Never: asks a core: what took long lies in its cells.
 //! Invariants: a part lies within its request.
-//! Source: gateway.md sections 2 and 8.
+//! Source: docs/design/gateway.md#meters, docs/design/gateway.md#console.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Owns: what is judged, for how long, and what to do about it.
 //! Never: wakes somebody for what mends itself.
 //! Invariants: a rule says in its own words what to do.
-//! Source: gateway.md section 6; Prometheus alerting rules.
+//! Source: docs/design/gateway.md#metrics; Prometheus alerting rules.
 
 use std::fmt::Write;
 

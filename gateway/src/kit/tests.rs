@@ -3,7 +3,7 @@
 //! Owns: that they are what the table says.
 //! Never: part of the product.
 //! Invariants: none.
-//! Source: gateway.md section 6.
+//! Source: docs/design/gateway.md#metrics.
 
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
 //! Owns: what holds for every list.
 //! Never: part of the product.
 //! Invariants: none.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 use super::*;
 

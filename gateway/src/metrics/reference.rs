@@ -3,7 +3,7 @@
 //! Owns: `docs/metrics.md`.
 //! Never: says something that the table does not.
 //! Invariants: a test compares the page with the table.
-//! Source: gateway.md section 6.
+//! Source: docs/design/gateway.md#metrics.
 
 use std::fmt::Write;
 

@@ -3,7 +3,7 @@
 //! Owns: which of them have a row of their own.
 //! Never: tells clients, members or partitions apart: a scraper keeps every row for weeks.
 //! Invariants: what has no row of its own adds up as `(other)`.
-//! Source: gateway.md section 6.
+//! Source: docs/design/gateway.md#metrics.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -3,7 +3,7 @@
 //! Owns: merging over cores, both formats, the page of the documentation.
 //! Never: part of the product.
 //! Invariants: no clock is read.
-//! Source: gateway.md section 6.
+//! Source: docs/design/gateway.md#metrics.
 
 use std::time::Duration;
 

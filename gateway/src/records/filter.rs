@@ -3,7 +3,7 @@
 //! Owns: [`Filter`]: conditions as people type them, all of which must hold.
 //! Never: takes longer than a record's length allows; a pattern has no loops.
 //! Invariants: a record that is no JSON meets no condition on a field.
-//! Source: gateway.md section 4; ADR-0016.
+//! Source: docs/design/gateway.md#records; ADR-0016.
 
 use api::Problem;
 use api::problem::BAD_PARAMETER;

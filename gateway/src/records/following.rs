@@ -3,7 +3,7 @@
 //! Owns: the loop of one follower.
 //! Never: reads ahead of a client that does not take what it is sent.
 //! Invariants: the id of an event is the cursor behind it, so that a browser goes on by itself where it was.
-//! Source: gateway.md section 4; WHATWG HTML, server-sent events.
+//! Source: docs/design/gateway.md#records; WHATWG HTML, server-sent events.
 
 use std::rc::Rc;
 use std::time::Duration;

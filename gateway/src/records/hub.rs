@@ -3,7 +3,7 @@
 //! Owns: one wait per place for whoever waits there; the newest pages, for others with the same wishes.
 //! Never: keeps waiting for nobody.
 //! Invariants: readers at the same place with the same wishes get the same page, made once.
-//! Source: gateway.md sections 1 and 4.
+//! Source: docs/design/gateway.md#structure, docs/design/gateway.md#records.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};

@@ -3,7 +3,7 @@
 //! Owns: [`Lens`]: which records, and in which form; [`Found`], one of them.
 //! Never: changes what a record says.
 //! Invariants: with `json=text` no digit of a number is lost, whatever reads the answer.
-//! Source: gateway.md section 4.
+//! Source: docs/design/gateway.md#records.
 
 use api::Problem;
 use api::problem::BAD_PARAMETER;

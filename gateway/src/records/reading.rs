@@ -3,7 +3,7 @@
 //! Owns: where a reader begins, what one answer holds, the cursor of the next.
 //! Never: waits while there are records.
 //! Invariants: records are in the order of their times, those of one partition in the order of their offsets.
-//! Source: gateway.md section 4.
+//! Source: docs/design/gateway.md#records.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;

@@ -3,7 +3,7 @@
 //! Owns: walking through a part of a topic for records that a filter takes, saying how far it is.
 //! Never: reads faster than it may; looks into records on the thread that answers.
 //! Invariants: whoever leaves ends his search; an answer says how it ended and where one goes on.
-//! Source: gateway.md section 4; ADR-0016.
+//! Source: docs/design/gateway.md#records; ADR-0016.
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! Owns: both directions.
 //! Never: changes a byte: JSON stays the text that it is, what is no text travels as base64, what is too long does not travel.
 //! Invariants: reading gives the bytes that were written; what is shown has no line breaks.
-//! Source: gateway.md section 4; the forms are those of Confluent's REST API v3.
+//! Source: docs/design/gateway.md#records; the forms are those of Confluent's REST API v3.
 
 use api::Problem;
 use api::problem::BAD_BODY;

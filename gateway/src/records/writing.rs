@@ -3,7 +3,7 @@
 //! Owns: bodies of one record and of many, the batch of each partition.
 //! Never: says that a record is stored before the broker did.
 //! Invariants: one result per record, in the order of the body.
-//! Source: gateway.md section 4.
+//! Source: docs/design/gateway.md#records.
 
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 //! Owns: the table.
 //! Never: has a row without needs: the macro does not accept one.
 //! Invariants: `x-needs` in the OpenAPI document says the same; a test compares them.
-//! Source: gateway.md section 3; security.md section 6.3.
+//! Source: docs/design/gateway.md#http; docs/design/security.md#authorization.
 
 use std::pin::Pin;
 

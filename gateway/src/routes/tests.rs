@@ -3,7 +3,7 @@
 //! Owns: comparing `openapi.json` and `docs/http.md` with the tables.
 //! Never: part of the product.
 //! Invariants: no socket is opened.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 //! Owns: their form as JSON; `/v1/acls/why`.
 //! Never: deletes by a filter: a request names one whole entry.
 //! Invariants: an entry of the list can be posted as it is, to create or to delete it.
-//! Source: security.md section 6.
+//! Source: docs/design/security.md#authorization.
 
 use api::access::{Operation, Principal, Proof, Resource, ResourceKind};
 use api::acl::{Acl, AclCommand, AclFilter, AclReply, Pattern, Permission, USER, WILDCARD};

@@ -3,7 +3,7 @@
 //! Owns: the walk backwards through the topic.
 //! Never: verifies the chain; `rapidmq audit verify` does, without trusting the broker.
 //! Invariants: following `next` shows every matching event once.
-//! Source: security.md section 9.
+//! Source: docs/design/security.md#audit.
 
 use std::ops::Range;
 

@@ -3,7 +3,7 @@
 //! Owns: the list of roles, which is derived from the ACLs.
 //! Never: stores a role: one exists while an entry names it.
 //! Invariants: the built-in roles are always listed.
-//! Source: security.md section 6; ADR-0022.
+//! Source: docs/design/security.md#authorization; ADR-0022.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,7 +3,7 @@
 //! Owns: their form as JSON.
 //! Never: decides whose tokens a user may manage; the broker does.
 //! Invariants: only the answer to `create` holds the token.
-//! Source: security.md section 5; ADR-0025.
+//! Source: docs/design/security.md#authentication; ADR-0025.
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! Owns: their form as JSON.
 //! Never: sends a password to a core, or repeats one in an error (V6).
 //! Invariants: the verifiers of both SCRAM mechanisms change together.
-//! Source: security.md section 5.
+//! Source: docs/design/security.md#authentication.
 
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 //! Owns: credit, the loop of one subscription.
 //! Never: reads ahead of what was granted.
 //! Invariants: `next` of each message is the cursor behind it, so that a client goes on elsewhere without a gap.
-//! Source: gateway.md section 4.
+//! Source: docs/design/gateway.md#records.
 
 use std::cell::Cell;
 use std::rc::Rc;

@@ -3,7 +3,7 @@
 //! Owns: what it would remove, the time in which it can be called off.
 //! Never: removes what comes after the request: `end` is the end as it was then.
 //! Invariants: a broker that stops meanwhile removes nothing.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

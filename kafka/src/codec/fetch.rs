@@ -1,9 +1,10 @@
 //! Fetch, versions 4 to 18, by hand.
 //!
 //! Owns: the request; the response as pieces of header between references to records.
-//! Never: copies records; writes a null records field (kafka.md 4.4.1).
+//! Never: copies records; writes a null records field (docs/design/kafka.md#fetch).
 //! Invariants: the pieces sum up to the length prefix that the first of them begins with.
-//! Source: kafka.md 2.3, 4.4; KIP-227 (7), KIP-320 (9), KIP-392 (11), KIP-482 (12), KIP-516 (13), KIP-903 (15).
+//! Source: docs/design/kafka.md#codec, docs/design/kafka.md#fetch; KIP-227 (7), KIP-320 (9), KIP-392 (11), KIP-482 (12),
+//! KIP-516 (13), KIP-903 (15).
 
 use api::partition::Records;
 use bytes::Bytes;

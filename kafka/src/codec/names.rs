@@ -3,7 +3,7 @@
 //! Owns: [`TopicLabel`], and the memory of the name that was used last.
 //! Never: lets a shared name leave the connection: commands cross cores and carry a copy of their own.
 //! Invariants: at most one name is kept, and none longer than a topic's can be.
-//! Source: architecture.md A1, A9; KIP-516 (ids).
+//! Source: ARCHITECTURE.md#invariants (A1, A9); KIP-516 (ids).
 
 use std::rc::Rc;
 

@@ -4,7 +4,7 @@
 //! Never: copies or looks into records.
 //! Invariants: batches come out in the order of the request, each the sole owner of its bytes, so that a log
 //! may stamp them in place.
-//! Source: kafka.md 2.3, 4.3; KIP-482 (9), KIP-516 (13).
+//! Source: docs/design/kafka.md#codec, docs/design/kafka.md#produce; KIP-482 (9), KIP-516 (13).
 
 use std::borrow::Cow;
 use std::ops::Range;

@@ -3,7 +3,7 @@
 //! Owns: [`Reader`], a cursor with both length regimes (16/32-bit and compact).
 //! Never: allocates, copies, indexes without a check.
 //! Invariants: the position never passes the end.
-//! Source: kafka.md 2.1, KIP-482.
+//! Source: docs/design/kafka.md#codec, KIP-482.
 
 use std::borrow::Cow;
 use std::ops::Range;

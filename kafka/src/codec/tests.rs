@@ -3,7 +3,7 @@
 //! Owns: byte-for-byte agreement at every version, golden bytes, bounds.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 2.3.
+//! Source: docs/design/kafka.md#codec.
 
 use bytes::Buf;
 use kafka_protocol::messages::{RequestKind, ResponseKind};

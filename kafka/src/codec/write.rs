@@ -3,7 +3,7 @@
 //! Owns: [`Writer`].
 //! Never: writes records; those stay where they are.
 //! Invariants: texts and arrays fit their length field; callers bound them far below.
-//! Source: kafka.md 2.1, KIP-482.
+//! Source: docs/design/kafka.md#codec, KIP-482.
 
 /// Appends to a buffer.
 #[derive(Debug)]

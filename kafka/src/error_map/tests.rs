@@ -3,7 +3,7 @@
 //! Owns: the codes whose choice decides whether a client retries.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md appendix B.
+//! Source: docs/design/kafka.md#errors.
 
 use super::*;
 use model::offset::Offset;
@@ -18,7 +18,7 @@ fn a_batch_over_the_topic_limit_makes_clients_split_it() {
 
 #[test]
 fn transient_states_have_retriable_codes() {
-    // Subclasses of RetriableException in the Java client (kafka.md appendix B).
+    // Subclasses of RetriableException in the Java client (docs/design/kafka.md#errors).
     let retriable = [
         2, 3, 5, 6, 7, 9, 13, 14, 15, 16, 19, 20, 41, 51, 56, 74, 75, 78, 89, 100, 103,
     ];

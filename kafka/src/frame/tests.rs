@@ -3,7 +3,7 @@
 //! Owns: limits, other protocols, both header versions.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 2.1, 4.1.
+//! Source: docs/design/kafka.md#codec, docs/design/kafka.md#connections.
 
 use bytes::BufMut;
 

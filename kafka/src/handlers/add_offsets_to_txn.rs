@@ -3,7 +3,7 @@
 //! Owns: the form of the answer.
 //! Never: keeps a transaction; its coordinator does.
 //! Invariants: none.
-//! Source: kafka.md 4.10; KIP-98, KIP-360 (2).
+//! Source: docs/design/kafka.md#transactions; KIP-98, KIP-360 (2).
 
 use api::error::TransactionError;
 use api::{Reply, SessionError, TransactionCommand, TransactionReply};

@@ -3,7 +3,7 @@
 //! Owns: what each partition is told when one of them does not exist.
 //! Never: keeps a transaction; its coordinator does.
 //! Invariants: all partitions get in, or none.
-//! Source: kafka.md 4.10; KIP-98, KIP-360 (2).
+//! Source: docs/design/kafka.md#transactions; KIP-98, KIP-360 (2).
 
 use api::error::TransactionError;
 use api::transaction::{Add, NamedPartition};

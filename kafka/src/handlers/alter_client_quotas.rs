@@ -3,7 +3,7 @@
 //! Owns: which parts make an entity.
 //! Never: judges names, keys and values of quotas; the metadata does.
 //! Invariants: one result per distinct entity, in the order of their first mention.
-//! Source: kafka.md 4.14; KIP-546, KIP-612.
+//! Source: docs/design/kafka.md#quotas; KIP-546, KIP-612.
 
 use std::collections::BTreeMap;
 

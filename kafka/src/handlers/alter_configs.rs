@@ -3,7 +3,7 @@
 //! Owns: refusal of resources named twice.
 //! Never: checks keys or values.
 //! Invariants: one result per resource, in order.
-//! Source: kafka.md 4.12; KIP-133.
+//! Source: docs/design/kafka.md#configs; KIP-133.
 
 use std::collections::BTreeMap;
 

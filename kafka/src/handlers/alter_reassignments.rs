@@ -3,7 +3,7 @@
 //! Owns: which replicas a partition may have.
 //! Never: moves data: every broker there is has it already.
 //! Invariants: one answer per partition, in the order asked for.
-//! Source: kafka.md 1.4; KIP-455, KIP-860 (1).
+//! Source: docs/design/kafka.md#administration; KIP-455, KIP-860 (1).
 
 use std::collections::BTreeSet;
 

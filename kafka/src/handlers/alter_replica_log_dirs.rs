@@ -3,7 +3,7 @@
 //! Owns: the answer of a broker with one directory.
 //! Never: moves a file.
 //! Invariants: one answer per partition, in the order asked for.
-//! Source: kafka.md 1.4; KIP-113.
+//! Source: docs/design/kafka.md#administration; KIP-113.
 
 use api::SessionError;
 use api::access::Operation;

@@ -3,7 +3,7 @@
 //! Owns: the answer from the version table; the answer to a client that is newer than the table.
 //! Never: announces a feature whose behaviour is not complete: clients go by it.
 //! Invariants: the response header never has tagged fields.
-//! Source: kafka.md 1.3, 4.1; KIP-35, KIP-511, KIP-584, KIP-1242 (5).
+//! Source: docs/design/kafka.md#versions, docs/design/kafka.md#connections; KIP-35, KIP-511, KIP-584, KIP-1242 (5).
 
 use api::SessionError;
 

@@ -3,7 +3,7 @@
 //! Owns: the one mapping of each.
 //! Never: knows a key.
 //! Invariants: resource types that do not exist here are refused, never ignored.
-//! Source: kafka.md 4.12; KIP-226, KIP-569.
+//! Source: docs/design/kafka.md#configs; KIP-226, KIP-569.
 
 use api::metadata::{ConfigEntry, ConfigResource, ConfigSource, ConfigType};
 use model::ids::BrokerId;

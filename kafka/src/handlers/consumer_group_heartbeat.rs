@@ -3,7 +3,7 @@
 //! Owns: what a request must say in each situation; the epochs that mean something else than an epoch.
 //! Never: keeps a member.
 //! Invariants: a field that is null has not changed; an assignment that is null neither.
-//! Source: kafka.md 4.15; KIP-848 (0), KIP-1082 (1).
+//! Source: docs/design/kafka.md#newer-protocols; KIP-848 (0), KIP-1082 (1).
 
 use std::collections::BTreeSet;
 

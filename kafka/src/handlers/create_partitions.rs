@@ -3,7 +3,7 @@
 //! Owns: what the shape of the request forbids.
 //! Never: knows how many partitions there are.
 //! Invariants: one result per distinct name, in the order of their first mention.
-//! Source: kafka.md 4.12; KIP-195.
+//! Source: docs/design/kafka.md#configs; KIP-195.
 
 use std::collections::BTreeMap;
 

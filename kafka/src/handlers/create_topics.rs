@@ -3,7 +3,7 @@
 //! Owns: what the shape of the request forbids; the config entries of the response.
 //! Never: decides about names, limits or placement; the metadata does.
 //! Invariants: one result per distinct name, in the order of their first mention.
-//! Source: kafka.md 4.12; KIP-464, KIP-525 (5), KIP-516 (7).
+//! Source: docs/design/kafka.md#configs; KIP-464, KIP-525 (5), KIP-516 (7).
 
 use std::collections::BTreeMap;
 

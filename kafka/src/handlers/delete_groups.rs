@@ -3,7 +3,7 @@
 //! Owns: nothing but the translation.
 //! Never: keeps groups.
 //! Invariants: one result per distinct group, in the order of their first mention.
-//! Source: kafka.md 4.8; KIP-229.
+//! Source: docs/design/kafka.md#classic-groups; KIP-229.
 
 use api::error::GroupError;
 use api::{GroupCommand, GroupReply, Reply, SessionError};

@@ -3,7 +3,7 @@
 //! Owns: -1 as the high watermark.
 //! Never: knows offsets.
 //! Invariants: one result per partition, in order; a topic without partitions is left out.
-//! Source: kafka.md 4.12; KIP-107.
+//! Source: docs/design/kafka.md#configs; KIP-107.
 
 use api::partition::DeleteRecords;
 use api::{PartitionCommand, PartitionReply, Reply, SessionError};

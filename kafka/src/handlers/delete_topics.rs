@@ -3,7 +3,7 @@
 //! Owns: names of old versions, names or ids of new ones.
 //! Never: knows which topics exist.
 //! Invariants: one result per distinct element, in the order of their first mention.
-//! Source: kafka.md 4.12; KIP-516 (6), KIP-599 (5).
+//! Source: docs/design/kafka.md#configs; KIP-516 (6), KIP-599 (5).
 
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 //! Owns: what a filter may say.
 //! Never: knows which quotas there are.
 //! Invariants: a filter that makes no sense is refused as a whole.
-//! Source: kafka.md 4.14; KIP-546, KIP-612.
+//! Source: docs/design/kafka.md#quotas; KIP-546, KIP-612.
 
 use api::access::Operation;
 use api::quota::{EntityType, PartFilter, QuotaEntry, QuotaFilter, Whom};

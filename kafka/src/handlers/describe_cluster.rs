@@ -3,7 +3,7 @@
 //! Owns: which endpoint types exist here.
 //! Never: lists topics.
 //! Invariants: the broker list is never empty.
-//! Source: kafka.md 4.6; KIP-700, KIP-919 (1), KIP-1073 (2).
+//! Source: docs/design/kafka.md#topics; KIP-700, KIP-919 (1), KIP-1073 (2).
 
 use api::SessionError;
 use api::access::Resource;

@@ -3,7 +3,7 @@
 //! Owns: what of an entry a version and a request show.
 //! Never: shows a sensitive value.
 //! Invariants: one result per distinct resource, in the order of their first mention.
-//! Source: kafka.md 4.12; KIP-226 (1), KIP-569 (3).
+//! Source: docs/design/kafka.md#configs; KIP-226 (1), KIP-569 (3).
 
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
 //! Owns: how an unknown group looks per version: state "Dead", or an error from version 6 on.
 //! Never: interprets subscription or assignment bytes.
 //! Invariants: one result per distinct group, in the order of their first mention.
-//! Source: kafka.md 4.8; KIP-430 (3), KIP-345 (4), KIP-1043 (6).
+//! Source: docs/design/kafka.md#classic-groups; KIP-430 (3), KIP-345 (4), KIP-1043 (6).
 
 use api::access::Resource;
 use api::error::GroupError;

@@ -3,7 +3,7 @@
 //! Owns: the walk over all shards, a bounded piece at a time.
 //! Never: looks at files: shards know how long they are.
 //! Invariants: there is one directory; topics are in the order of their names.
-//! Source: kafka.md 1.4; KIP-113, KIP-827 (4), KIP-1066 (5).
+//! Source: docs/design/kafka.md#administration; KIP-113, KIP-827 (4), KIP-1066 (5).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,7 +3,7 @@
 //! Owns: the form of a producer's state on the wire.
 //! Never: keeps producers: each partition does.
 //! Invariants: one answer per partition, in the order asked for.
-//! Source: kafka.md 1.4; KIP-664.
+//! Source: docs/design/kafka.md#administration; KIP-664.
 
 use api::error::PartitionError;
 use api::metadata::check_topic_name;

@@ -3,7 +3,7 @@
 //! Owns: the voters of the metadata log as replicas of the one partition of `__cluster_metadata`.
 //! Never: answers for another partition.
 //! Invariants: a request that asks for anything else is told so for each partition it names, as in Kafka.
-//! Source: kafka.md 1.4; KIP-595, KIP-836 (1), KIP-853 (2).
+//! Source: docs/design/kafka.md#administration; KIP-595, KIP-836 (1), KIP-853 (2).
 
 use api::cluster::{QuorumMember, QuorumView};
 use api::metadata::BrokerEndpoint;

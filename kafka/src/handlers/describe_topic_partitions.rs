@@ -3,7 +3,7 @@
 //! Owns: where a page begins and ends.
 //! Never: creates a topic.
 //! Invariants: topics are in the order of their names; a page has a partition at least, if there is one.
-//! Source: kafka.md 1.4; KIP-966.
+//! Source: docs/design/kafka.md#administration; KIP-966.
 
 use std::collections::BTreeSet;
 

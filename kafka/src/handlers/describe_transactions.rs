@@ -3,7 +3,7 @@
 //! Owns: the form of a transactional id's state on the wire.
 //! Never: keeps transactions.
 //! Invariants: each id is answered once.
-//! Source: kafka.md 1.4; KIP-664.
+//! Source: docs/design/kafka.md#administration; KIP-664.
 
 use std::collections::BTreeMap;
 

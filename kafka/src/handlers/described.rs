@@ -3,7 +3,7 @@
 //! Owns: the question, and finding a partition in its answer.
 //! Never: creates a topic.
 //! Invariants: topics are answered in the order asked for.
-//! Source: kafka.md 4.6.
+//! Source: docs/design/kafka.md#topics.
 
 use api::metadata::{MetadataView, PartitionView, TopicFilter, TopicKey};
 use api::{Reply, SessionError, TopicCommand, TopicReply};

@@ -3,7 +3,7 @@
 //! Owns: what there is to elect while a partition has one replica.
 //! Never: moves a leader.
 //! Invariants: a request for all partitions is answered with those that have no leader.
-//! Source: kafka.md 1.4; KIP-183, KIP-460.
+//! Source: docs/design/kafka.md#administration; KIP-183, KIP-460.
 
 use api::SessionError;
 use api::access::Operation;

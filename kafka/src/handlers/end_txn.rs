@@ -3,7 +3,7 @@
 //! Owns: which version of transactions a request belongs to.
 //! Never: ends anything; the coordinator does.
 //! Invariants: from version 5 on the answer says who the producer is in its next transaction.
-//! Source: kafka.md 4.10; KIP-98, KIP-360 (2), KIP-890 (5).
+//! Source: docs/design/kafka.md#transactions; KIP-98, KIP-360 (2), KIP-890 (5).
 
 use api::error::TransactionError;
 use api::transaction::{End, Enrolment, Identity, Wanted};

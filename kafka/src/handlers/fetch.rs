@@ -4,7 +4,7 @@
 //! Never: copies records, answers a null records field.
 //! Invariants: every partition asked for is answered, in order; at most `max_bytes` of records leave, except that
 //! the first batch leaves whole.
-//! Source: kafka.md 4.4; KIP-74, KIP-227, KIP-320, KIP-392, KIP-516.
+//! Source: docs/design/kafka.md#fetch; KIP-74, KIP-227, KIP-320, KIP-392, KIP-516.
 
 mod long_poll;
 mod sessions;

@@ -3,7 +3,7 @@
 //! Owns: the single key of old versions and the list of new ones; key types that do not exist here.
 //! Never: answers an address that nobody can reach.
 //! Invariants: one entry per key.
-//! Source: kafka.md 4.8; KIP-699 (4), KIP-932 (6).
+//! Source: docs/design/kafka.md#classic-groups; KIP-699 (4), KIP-932 (6).
 
 use api::metadata::BrokerEndpoint;
 use api::{CoordinatorCommand, CoordinatorReply, Reply, SessionError};

@@ -3,7 +3,7 @@
 //! Owns: what a client is told about its metrics.
 //! Never: asks for metrics that no subscription wants: without one, clients stay quiet.
 //! Invariants: a client that has no instance id gets one.
-//! Source: kafka.md 4.15; KIP-714.
+//! Source: docs/design/kafka.md#newer-protocols; KIP-714.
 
 use api::cluster::{TelemetryClient, TelemetryPlan};
 use api::{ClusterCommand, ClusterReply, Reply, SessionError};

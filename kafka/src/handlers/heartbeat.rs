@@ -3,7 +3,7 @@
 //! Owns: nothing but the translation.
 //! Never: keeps members.
 //! Invariants: a negative generation is none, which no member has.
-//! Source: kafka.md 4.8.
+//! Source: docs/design/kafka.md#classic-groups.
 
 use api::error::GroupError;
 use api::group::MemberKey;

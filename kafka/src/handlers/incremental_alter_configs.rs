@@ -3,7 +3,7 @@
 //! Owns: refusal of unknown operations and of resources or keys named twice.
 //! Never: checks keys or values.
 //! Invariants: one result per resource, in order.
-//! Source: kafka.md 4.12; KIP-339.
+//! Source: docs/design/kafka.md#configs; KIP-339.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,7 +4,7 @@
 //! Never: hands out ids.
 //! Invariants: transient trouble is answered with `COORDINATOR_LOAD_IN_PROGRESS`, the one code on which clients
 //! of every age try again.
-//! Source: kafka.md 4.9, 4.10; KIP-98, KIP-360 (3).
+//! Source: docs/design/kafka.md#idempotence, docs/design/kafka.md#transactions; KIP-98, KIP-360 (3).
 
 use api::error::MetadataError;
 use api::transaction::{Begin, Identity};

@@ -4,7 +4,7 @@
 //! protocol (7), skipped assignment (9).
 //! Never: interprets subscription bytes.
 //! Invariants: what is kept by the group has its own memory, not the receive buffer's.
-//! Source: kafka.md 4.8; KIP-62, KIP-394, KIP-345, KIP-559, KIP-814.
+//! Source: docs/design/kafka.md#classic-groups; KIP-62, KIP-394, KIP-345, KIP-559, KIP-814.
 
 use api::error::GroupError;
 use api::group::{Join, JoinRefused, Joined};

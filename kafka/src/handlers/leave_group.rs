@@ -3,7 +3,7 @@
 //! Owns: where the errors of members go in each.
 //! Never: keeps members.
 //! Invariants: one result per member, in order.
-//! Source: kafka.md 4.8; KIP-345 (3), KIP-800 (5).
+//! Source: docs/design/kafka.md#classic-groups; KIP-345 (3), KIP-800 (5).
 
 use api::error::GroupError;
 use api::group::Leave;

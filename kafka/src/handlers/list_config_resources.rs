@@ -4,7 +4,7 @@
 //! Never: says what it is; `DescribeConfigs` does.
 //! Invariants: version 0 knows subscriptions to the metrics of clients only; of those and of groups, only what is configured
 //! is listed.
-//! Source: kafka.md 1.4; KIP-1000, KIP-1142 (1); answers of Apache Kafka 4.4.
+//! Source: docs/design/kafka.md#administration; KIP-1000, KIP-1142 (1); answers of Apache Kafka 4.4.
 
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
 //! Owns: the filters by state and type; merging.
 //! Never: keeps groups.
 //! Invariants: groups are listed by id, whichever shard answered first.
-//! Source: kafka.md 4.8; KIP-518 (4), KIP-848 (5).
+//! Source: docs/design/kafka.md#classic-groups; KIP-518 (4), KIP-848 (5).
 
 use std::collections::BTreeSet;
 

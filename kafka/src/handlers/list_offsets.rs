@@ -1,9 +1,9 @@
 //! `ListOffsets` (2): positions by special value or by time.
 //!
 //! Owns: which special timestamps a version may use.
-//! Never: answers the log end for a time after the last record (kafka.md 4.7).
+//! Never: answers the log end for a time after the last record (docs/design/kafka.md#offset-lookup).
 //! Invariants: a partition listed twice is refused, once; a topic without partitions is left out.
-//! Source: kafka.md 4.7; KIP-79, KIP-734 (7), KIP-405 (8), KIP-1005 (9), KIP-1023 (11).
+//! Source: docs/design/kafka.md#offset-lookup; KIP-79, KIP-734 (7), KIP-405 (8), KIP-1005 (9), KIP-1023 (11).
 
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 //! Owns: the answer while no replica can be on its way.
 //! Never: checks whether what is asked for exists, as Kafka does not either.
 //! Invariants: the list is empty.
-//! Source: kafka.md 1.4; KIP-455.
+//! Source: docs/design/kafka.md#administration; KIP-455.
 
 use api::SessionError;
 use api::access::Operation;

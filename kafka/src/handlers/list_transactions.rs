@@ -3,7 +3,7 @@
 //! Owns: the filters.
 //! Never: keeps transactions.
 //! Invariants: a state that Kafka does not know is named in the answer.
-//! Source: kafka.md 1.4; KIP-664, KIP-994 (1), KIP-1152 (2).
+//! Source: docs/design/kafka.md#administration; KIP-664, KIP-994 (1), KIP-1152 (2).
 
 use api::error::GroupError;
 use api::transaction::TransactionListing;

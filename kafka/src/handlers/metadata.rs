@@ -3,7 +3,7 @@
 //! Owns: what an empty or absent list means per version; which elements are not names of a topic.
 //! Never: caches; the broker's image answers.
 //! Invariants: one entry per distinct topic asked for, in the order of their first mention.
-//! Source: kafka.md 4.6; KIP-516 (10, 12), KIP-430 (8).
+//! Source: docs/design/kafka.md#topics; KIP-516 (10, 12), KIP-430 (8).
 
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
 //! Owns: from which version on a request is refused while its client is in debt; the wait that follows.
 //! Never: counts partitions; the broker does.
 //! Invariants: who was refused waits until his debt is paid; so does who made a debt that his version cannot be refused for.
-//! Source: kafka.md 4.14; KIP-599.
+//! Source: docs/design/kafka.md#quotas; KIP-599.
 
 use std::time::Duration;
 

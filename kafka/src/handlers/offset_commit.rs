@@ -3,7 +3,7 @@
 //! Owns: names or ids per version; elements that cannot be committed.
 //! Never: keeps offsets.
 //! Invariants: one result per partition, in order; offset, leader epoch and metadata pass unchanged.
-//! Source: kafka.md 4.8; KIP-211 (5), KIP-320 (6), KIP-345 (7), KIP-848 (9), KIP-516 (10).
+//! Source: docs/design/kafka.md#classic-groups; KIP-211 (5), KIP-320 (6), KIP-345 (7), KIP-848 (9), KIP-516 (10).
 
 use api::error::GroupError;
 use api::group::{Commit, MemberKey, OffsetToCommit, Position};

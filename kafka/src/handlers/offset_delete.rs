@@ -3,7 +3,7 @@
 //! Owns: nothing but the translation.
 //! Never: keeps offsets.
 //! Invariants: one result per partition, in order; none at all with an error of the group.
-//! Source: kafka.md 4.8; KIP-496.
+//! Source: docs/design/kafka.md#classic-groups; KIP-496.
 
 use api::error::GroupError;
 use api::{GroupCommand, GroupReply, Reply, SessionError};

@@ -3,7 +3,7 @@
 //! Owns: the three shapes of the request; names for ids and ids for names when everything committed is asked.
 //! Never: keeps offsets.
 //! Invariants: what is asked is answered once, in order; what is not committed is -1 with an empty metadata, not an error.
-//! Source: kafka.md 4.8; KIP-88 (2), KIP-447 (7), KIP-709 (8), KIP-848 (9), KIP-516 (10).
+//! Source: docs/design/kafka.md#classic-groups; KIP-88 (2), KIP-447 (7), KIP-709 (8), KIP-848 (9), KIP-516 (10).
 
 mod shape;
 

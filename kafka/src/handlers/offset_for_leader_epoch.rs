@@ -3,7 +3,7 @@
 //! Owns: -1 for an epoch that is not known, and for a negative one.
 //! Never: knows epochs.
 //! Invariants: one result per partition, in order.
-//! Source: kafka.md 4.5; KIP-101, KIP-279, KIP-320 (2).
+//! Source: docs/design/kafka.md#leader-epochs; KIP-101, KIP-279, KIP-320 (2).
 
 use api::partition::EpochEnd;
 use api::{PartitionCommand, PartitionReply, Reply, SessionError};

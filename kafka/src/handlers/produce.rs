@@ -5,7 +5,7 @@
 //! Never: copies a batch.
 //! Invariants: one `Append` per acceptable batch, emitted in the order of the request, which keeps
 //! pipelined requests of an idempotent producer in sequence.
-//! Source: kafka.md 3.2, 4.3; KIP-98, KIP-467 (8), KIP-516 (13).
+//! Source: docs/design/kafka.md#validation, docs/design/kafka.md#produce; KIP-98, KIP-467 (8), KIP-516 (13).
 
 #[cfg(test)]
 mod tests;

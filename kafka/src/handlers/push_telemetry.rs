@@ -3,7 +3,7 @@
 //! Owns: counting what clients send.
 //! Never: keeps or reads metrics: who wants them finds how many came, and of whom, in the broker's own.
 //! Invariants: what is refused is counted as refused, with Kafka's code.
-//! Source: kafka.md 4.15; KIP-714.
+//! Source: docs/design/kafka.md#newer-protocols; KIP-714.
 
 use api::SessionError;
 

@@ -3,7 +3,7 @@
 //! Owns: the bit fields of authorized operations; the refusal of requests that need a right on the cluster and no command.
 //! Never: decides (V2).
 //! Invariants: without a guard the client has every right.
-//! Source: KIP-430; docs/rights.md.
+//! Source: KIP-430; docs/rights.md#what-each-api-needs.
 
 use api::access::{Operation, Resource};
 

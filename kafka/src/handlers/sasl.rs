@@ -3,7 +3,7 @@
 //! Owns: the refusal of both.
 //! Never: logs anybody in; `login` does, before this protocol hears a word.
 //! Invariants: none.
-//! Source: kafka.md 4.11.
+//! Source: docs/design/security.md#authentication.
 
 use api::SessionError;
 

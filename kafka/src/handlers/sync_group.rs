@@ -3,7 +3,7 @@
 //! Owns: what a version demands.
 //! Never: interprets assignment bytes.
 //! Invariants: what is kept by the group has its own memory, not the receive buffer's.
-//! Source: kafka.md 4.8; KIP-345 (3), KIP-559 (5).
+//! Source: docs/design/kafka.md#classic-groups; KIP-345 (3), KIP-559 (5).
 
 use api::error::GroupError;
 use api::group::{MemberKey, Sync, Synced};

@@ -3,7 +3,7 @@
 //! Owns: one file per family of APIs.
 //! Never: part of the product.
 //! Invariants: every served version of every API is spoken at least once.
-//! Source: kafka.md section 4.
+//! Source: docs/design/kafka.md#requests.
 
 mod admin;
 mod bounds;

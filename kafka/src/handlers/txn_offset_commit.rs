@@ -3,7 +3,7 @@
 //! Owns: the shape of the request; what versions call a commit that no transaction takes.
 //! Never: keeps offsets.
 //! Invariants: one result per partition, in order.
-//! Source: kafka.md 4.10; KIP-98, KIP-320 (2), KIP-447 (3), KIP-890 (4, 5), KIP-1319 (6).
+//! Source: docs/design/kafka.md#transactions; KIP-98, KIP-320 (2), KIP-447 (3), KIP-890 (4, 5), KIP-1319 (6).
 
 use api::error::{GroupError, TransactionError};
 use api::group::{Commit, MemberKey, Position};

@@ -3,7 +3,7 @@
 //! Owns: what is wrong with an update, in the order in which Kafka looks.
 //! Never: changes a level: each feature has one.
 //! Invariants: one update that is refused refuses them all.
-//! Source: kafka.md 1.4; KIP-584, KIP-778 (1), KIP-1022 (2).
+//! Source: docs/design/kafka.md#administration; KIP-584, KIP-778 (1), KIP-1022 (2).
 
 use api::SessionError;
 use api::access::Operation;

@@ -3,7 +3,7 @@
 //! Owns: the meaning of -1 and of negative indexes, the conversion of texts and ids.
 //! Never: invents a default that a version does not have.
 //! Invariants: no wire sentinel passes from here to `api`.
-//! Source: kafka.md 4.6; glossary: sentinels die at the edge.
+//! Source: docs/design/kafka.md#topics.
 
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
 //! Owns: the form of request and answer.
 //! Never: used between brokers: those have a protocol of their own.
 //! Invariants: one result per partition, in order.
-//! Source: kafka.md 4.10; KIP-664 (abort of hanging transactions), KIP-1228 (2).
+//! Source: docs/design/kafka.md#transactions; KIP-664 (abort of hanging transactions), KIP-1228 (2).
 
 use api::error::AppendError;
 use api::partition::EndTransaction;

@@ -4,7 +4,7 @@
 //! Never: talks to handlers.
 //! Invariants: slots are contiguous in sequence; `Sums` are over the slots that are there; at most
 //! one slot is `Polling`.
-//! Source: kafka.md 4.2.
+//! Source: docs/design/kafka.md#connections.
 
 use std::collections::VecDeque;
 

@@ -3,7 +3,7 @@
 //! Owns: what holds for every API.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 4.1, 4.2.
+//! Source: docs/design/kafka.md#connections.
 
 use std::time::Duration;
 

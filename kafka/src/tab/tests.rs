@@ -3,7 +3,7 @@
 //! Owns: a till that says what a test wants.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 4.14, KIP-219.
+//! Source: docs/design/kafka.md#quotas, KIP-219.
 
 use std::cell::{Cell, RefCell};
 use std::net::IpAddr;

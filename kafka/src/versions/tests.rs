@@ -3,7 +3,7 @@
 //! Owns: its order, its floors, the page made of it.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 1.2.
+//! Source: docs/design/kafka.md#versions.
 
 use super::*;
 
@@ -53,7 +53,7 @@ fn api_versions_never_has_a_tagged_response_header() {
 
 #[test]
 fn core_apis_that_old_clients_probe_have_their_floor() {
-    // kafka.md 1.2 trap 2: a higher floor switches features of old librdkafka off.
+    // docs/design/kafka.md#versions: a higher floor switches features of old librdkafka off.
     for (key, floor) in [
         (ApiKey::FindCoordinator, 0),
         (ApiKey::JoinGroup, 0),

@@ -3,7 +3,7 @@
 //! Owns: compressing a batch's records and decompressing them within a hard limit.
 //! Never: reserves memory by a size that the input announces without a bound of its own.
 //! Invariants: output never exceeds the caller's limit; every malformed input is a [`BatchError::BadPayload`].
-//! Source: KIP-98, RFC 1952, RFC 8878, LZ4 frame format 1.6, snappy framing of xerial; reliability.md 4.2.
+//! Source: KIP-98, RFC 1952, RFC 8878, LZ4 frame format 1.6, snappy framing of xerial; docs/design/runtime.md#limits.
 
 mod lz4;
 mod outline;

@@ -3,7 +3,7 @@
 //! Owns: [`deep_check`], the same within a caller's bound, and their result.
 //! Never: judges a topic's policy beyond the key rule it is given.
 //! Invariants: `Ok` means that the batch decompresses within bounds and every record parses.
-//! Source: kafka.md 3.2 ("deep" policy), 3.6.
+//! Source: docs/design/kafka.md#validation ("deep" policy), docs/design/kafka.md#compaction.
 
 use super::records::Records;
 use super::view::{BatchError, BatchInfo};

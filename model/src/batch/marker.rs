@@ -3,7 +3,7 @@
 //! Owns: [`Marker`], building and reading it.
 //! Never: decides the outcome of a transaction.
 //! Invariants: a marker occupies one offset and is not compressed.
-//! Source: KIP-98, kafka.md 3.7.
+//! Source: KIP-98, docs/design/kafka.md#producer-state.
 
 use bytes::BytesMut;
 

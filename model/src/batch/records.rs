@@ -4,7 +4,7 @@
 //! Never: allocates per record; decompresses beyond [`limits::DECOMPRESSED_BYTES_MAX`].
 //! Invariants: an iteration that ends without error saw exactly the header's count, with rising offset
 //! deltas within the header's, and no byte left over.
-//! Source: KIP-98, kafka.md 3.2.
+//! Source: KIP-98, docs/design/kafka.md#validation.
 
 use super::codec;
 use super::varint::{take_i32, take_i64};

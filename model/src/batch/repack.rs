@@ -3,7 +3,7 @@
 //! Owns: [`repack`], the only place where a client's records are compressed again.
 //! Never: changes a record, an offset, a timestamp, or what the header says of producer and transaction.
 //! Invariants: the records are the same bytes before and after; memory stays within the caller's bound and what it packs to.
-//! Source: kafka.md 3.2; KIP-390 (levels).
+//! Source: docs/design/kafka.md#validation; KIP-390 (levels).
 
 use bytes::BytesMut;
 

@@ -3,7 +3,7 @@
 //! Owns: base offset, leader epoch, the change to log-append time, and the largest timestamp.
 //! Never: touches records; grows or shrinks the batch.
 //! Invariants: a batch whose CRC matched before still matches after, one that did not still does not.
-//! Source: kafka.md 3.1, 3.5.
+//! Source: docs/design/kafka.md#record-batches, docs/design/kafka.md#timestamps.
 
 use super::crc::behind_zeros;
 use super::view::{

@@ -3,7 +3,7 @@
 //! Owns: [`BatchInfo`], what the broker needs to know of a batch without touching its records.
 //! Never: looks at record contents; `records` does.
 //! Invariants: a `BatchInfo` exists only for a batch whose magic, length, CRC32C and counts were checked.
-//! Source: kafka.md 3.1, 3.2.
+//! Source: docs/design/kafka.md#record-batches, docs/design/kafka.md#validation.
 
 use bytes::Buf;
 
@@ -404,7 +404,7 @@ pub enum BatchError {
     /// The length field is impossible.
     #[error("batch length field {0} is out of range")]
     BadLength(i32),
-    /// Only v2 exists here.  spec: kafka.md 3.4
+    /// Only v2 exists here.  spec: docs/design/kafka.md#record-batches
     #[error("batch magic {0} is not supported, only 2 is")]
     BadMagic(i8),
     /// Bytes from attributes on do not match the CRC.

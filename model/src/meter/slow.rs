@@ -3,7 +3,7 @@
 //! Owns: [`Slow`]: begin and end of the newest spans that were longer than a limit.
 //! Never: costs more than a comparison for what was quick.
 //! Invariants: one thread writes; a reader sees a span whole or not at all.
-//! Source: gateway.md 2.
+//! Source: docs/design/gateway.md#meters.
 
 use std::sync::atomic::{AtomicU64, Ordering, fence};
 

@@ -3,7 +3,7 @@
 //! Owns: the cells of each layer with their names, units, labels and sentences; [`all`].
 //! Never: counts anything; the layers do.
 //! Invariants: a name stands once; names, labels and units are kept from release to release: people's alerts use them.
-//! Source: gateway.md 6.
+//! Source: docs/design/gateway.md#metrics.
 
 use std::sync::Arc;
 use std::time::Duration;

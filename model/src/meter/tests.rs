@@ -3,7 +3,7 @@
 //! Owns: steps of durations, names of metrics.
 //! Never: part of the product.
 //! Invariants: no clocks, no threads.
-//! Source: gateway.md 2 and 6.
+//! Source: docs/design/gateway.md#meters, docs/design/gateway.md#metrics.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

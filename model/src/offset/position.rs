@@ -3,7 +3,7 @@
 //! Owns: [`Position`] and its forms.
 //! Never: guesses.
 //! Invariants: none.
-//! Source: features.md 3.2 point 5.
+//! Source: docs/design/interface.md#commands.
 
 use crate::time::words::moment_ms;
 

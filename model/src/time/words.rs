@@ -3,7 +3,7 @@
 //! Owns: durations with units, dates in UTC, `-2h` for two hours ago.
 //! Never: reads a clock or a time zone.
 //! Invariants: [`date_text`] is read back by [`date_ms`], to the second.
-//! Source: RFC 3339, features.md 3.2 point 5.
+//! Source: RFC 3339, docs/design/interface.md#commands.
 
 const DAY_MS: i64 = 86_400_000;
 

@@ -3,7 +3,7 @@
 //! Owns: [`assign`].
 //! Never: leaves a partition out.
 //! Invariants: a connection's partitions all have the same leader; positions of a consumer are ordered.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 //! Owns: [`Link`].
 //! Never: knows what the frames say.
 //! Invariants: bytes leave in the order they were queued; what the socket did not take stays queued.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 use std::io::{self, Write};
 use std::net::TcpStream;

@@ -3,7 +3,7 @@
 //! Owns: [`Producer`], [`Consumer`].
 //! Never: blocks or sleeps.
 //! Invariants: answers come in the order of requests (Kafka promises it), so times wait in a queue.
-//! Source: performance.md section 5, kafka.md 4.2.
+//! Source: docs/performance-method.md#what-is-measured-and-how, docs/design/kafka.md#connections.
 
 #[cfg(test)]
 mod tests;

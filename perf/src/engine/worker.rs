@@ -4,7 +4,7 @@
 //! Never: shares a connection or a histogram with another thread.
 //! Invariants: the clock is read after waking, before what woke it is looked at; the last stretch before a due
 //! time is polled, so that the generator's own wake-up is not measured.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

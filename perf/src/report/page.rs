@@ -3,7 +3,7 @@
 //! Owns: [`page`]: a table and two plots per comparison.
 //! Never: leaves out a losing comparison, a warning, or a run that does not know where it belongs.
 //! Invariants: every text of a result is escaped; the same results give the same page.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 #[cfg(test)]
 mod tests;

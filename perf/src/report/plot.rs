@@ -3,7 +3,7 @@
 //! Owns: axes, curves, the frame around them.
 //! Never: knows what is plotted; `page` does.
 //! Invariants: whatever the numbers, the text stays within a bound: points less than a pixel apart are one.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: [`Session`]: all rounds of one comparison, carried out in one go.
 //! Never: drops a run: one that came too early or too often begins a session of its own.
 //! Invariants: a session has at most one run per side and round; sessions and runs stay in the order of the file.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 #[cfg(test)]
 mod tests;

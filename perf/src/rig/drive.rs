@@ -3,7 +3,7 @@
 //! Owns: [`run_side`]: which driver suits which subject; start, recovery and idle measurements.
 //! Never: compares.
 //! Invariants: every run begins with an empty data directory; a load for another broker has no settings of ours.
-//! Source: performance.md sections 4 and 5.
+//! Source: docs/performance.md#all-numbers, docs/performance-method.md#what-is-measured-and-how.
 
 use std::path::PathBuf;
 use std::thread;

@@ -3,7 +3,7 @@
 //! Owns: formatting and starting it; ProducerPerformance.
 //! Never: changes settings beyond ports, paths and the durable ones.
 //! Invariants: serves when it answers ApiVersions.
-//! Source: kafka.md 5.3; bin/kafka-run-class.sh of its distribution.
+//! Source: docs/design/testing.md#kafka-as-the-reference; bin/kafka-run-class.sh of its distribution.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -3,7 +3,7 @@
 //! Owns: [`Running`]: spawning, the ready file, killing.
 //! Never: signals anything but its own child.
 //! Invariants: the child is gone when `Running` is dropped, or when this process is killed.
-//! Source: performance.md section 5.
+//! Source: docs/performance-method.md#what-is-measured-and-how.
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: [`compare`], the file of results.
 //! Never: leaves a run out: all are written, a losing one like a winning one.
 //! Invariants: sides alternate A B A B.
-//! Source: performance.md sections 4 and 5.
+//! Source: docs/performance.md#all-numbers, docs/performance-method.md#what-is-measured-and-how.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;

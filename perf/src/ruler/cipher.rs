@@ -3,7 +3,7 @@
 //! Owns: the ruler for TLS.
 //! Never: protects anything; key and nonce are constants.
 //! Invariants: the library, the cipher and the record size are those of the broker's TLS.
-//! Source: security.md section 17.
+//! Source: docs/performance.md#tls-and-logins.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 

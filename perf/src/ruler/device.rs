@@ -3,7 +3,7 @@
 //! Owns: [`measure`].
 //! Never: measures blocks that were never written.
 //! Invariants: a durable write is one `RWF_DSYNC` write, as the broker's are.
-//! Source: performance.md section 2 (raw device).
+//! Source: docs/performance-method.md#rulers (raw device).
 
 use std::path::Path;
 

@@ -3,7 +3,7 @@
 //! Owns: [`Aligned`], prewritten files opened with `O_DIRECT`.
 //! Never: leaves a file behind: the rulers' files are removed when they are closed.
 //! Invariants: every block of a prewritten file was written once before it is measured.
-//! Source: performance.md section 2 (prewriting), open(2).
+//! Source: docs/performance-method.md#rulers (prewriting), open(2).
 
 use std::fs::{self, File, OpenOptions};
 use std::io::IoSlice;

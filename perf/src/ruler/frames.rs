@@ -3,7 +3,7 @@
 //! Owns: [`Request`], the answer to Fetch.
 //! Never: looks into record batches.
 //! Invariants: the answer to Fetch carries valid batches, so the generator's reading costs what it costs with a broker.
-//! Source: kafka.md 2.1.
+//! Source: docs/design/kafka.md#codec.
 
 use crate::error::BenchError;
 use crate::load::Load;

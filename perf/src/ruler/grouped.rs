@@ -3,7 +3,7 @@
 //! Owns: [`serve`].
 //! Never: parses batches, keeps an index, or has more than two groups in flight.
 //! Invariants: answers leave in the order of the groups, after each group's `RWF_DSYNC` write.
-//! Source: performance.md section 2 (the whole durable path, bare).
+//! Source: docs/performance-method.md#rulers (the whole durable path, bare).
 
 use std::collections::VecDeque;
 use std::io::{self, Write};

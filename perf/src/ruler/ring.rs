@@ -3,7 +3,7 @@
 //! Owns: [`WriteRing`] with its file and its memory: the kernel never sees a buffer that somebody else may free.
 //! Never: is used by the product.
 //! Invariants: a slot's memory is not touched between its submission and its completion; dropping waits for all.
-//! Source: performance.md section 2; io_uring_enter(2).
+//! Source: docs/performance-method.md#rulers; io_uring_enter(2).
 
 use std::os::fd::AsRawFd;
 

@@ -3,7 +3,7 @@
 //! Owns: [`Prepared`] and the choice of [`Kind`].
 //! Never: batches, waits for company or polls: it is the simplest server that keeps its word.
 //! Invariants: one answer per request, in order.
-//! Source: performance.md section 2 (bare echo, bare durable path).
+//! Source: docs/performance-method.md#rulers (bare echo, bare durable path).
 
 use std::io::{self, Write};
 use std::net::{TcpListener, TcpStream};

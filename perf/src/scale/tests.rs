@@ -3,7 +3,7 @@
 //! Owns: tests of the patterns, of the projection and of each form.
 //! Never: measures.
 //! Invariants: points that lie on the curve give its limit back.
-//! Source: gateway.md section 8.
+//! Source: docs/design/gateway.md#console.
 
 use super::*;
 

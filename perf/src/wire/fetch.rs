@@ -3,7 +3,7 @@
 //! Owns: [`Fetch`], a frame whose offsets are patched; reading of the answer.
 //! Never: keeps records.
 //! Invariants: offsets only rise; a batch that is cut short at the end of an answer is fetched again.
-//! Source: Kafka protocol, kafka.md 4.4.
+//! Source: Kafka protocol, docs/design/kafka.md#fetch.
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: [`Inbox`].
 //! Never: grows beyond the largest frame it was told of.
 //! Invariants: a frame is handed out once, whole, without its length prefix.
-//! Source: kafka.md 2.1.
+//! Source: docs/design/kafka.md#codec.
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: [`Reader`].
 //! Never: reads past the end.
 //! Invariants: a field that is cut short is an error, never a guess.
-//! Source: kafka.md 2.1.
+//! Source: docs/design/kafka.md#codec.
 
 use crate::error::BenchError;
 

@@ -3,7 +3,7 @@
 //! Owns: the checks between the codec and the `raft` crate.
 //! Never: lets a message through that makes the crate stop the process, as far as that can be seen.
 //! Invariants: only voters are listened to.
-//! Source: reliability.md 1.12 (inconsistencies are fatal inside the crate).
+//! Source: docs/design/metadata.md#raft (inconsistencies are fatal inside the crate).
 
 use raft::SnapshotStatus;
 use raft::eraftpb::{Message, MessageType};

@@ -3,7 +3,7 @@
 //! Owns: the simulated node and network.
 //! Never: uses a clock or a thread; every seed is fixed.
 //! Invariants: what one node applied, every node applies, in the same order.
-//! Source: reliability.md 1.12.
+//! Source: docs/design/metadata.md#raft.
 #![expect(clippy::cast_possible_truncation, reason = "test sizes are small")]
 
 mod alone;

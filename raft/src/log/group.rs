@@ -3,7 +3,7 @@
 //! Owns: the two layouts.
 //! Never: decides whether damage is torn or rotten; `scan` does.
 //! Invariants: header and payload have their own checksums; padding is zero and checked.
-//! Source: reliability.md 2.2.
+//! Source: docs/design/storage.md#layout.
 
 use bytes::Bytes;
 use model::limits::BLOCK_BYTES;

@@ -4,7 +4,7 @@
 //! Never: changes a file; a cut is made by not going on in that file.
 //! Invariants: a group that was durable is never cut: it is followed by a later group or by a later file, or
 //! the hard state knows its sequence; all three make an unreadable group damage.
-//! Source: reliability.md 2.4, ADR-0006.
+//! Source: docs/design/recovery.md#verdicts, ADR-0006.
 
 use model::limits::BLOCK_BYTES;
 

@@ -3,7 +3,7 @@
 //! Owns: torn, damaged, missing, chained.
 //! Never: runs consensus.
 //! Invariants: a durable group is never lost silently.
-//! Source: reliability.md 2.4.
+//! Source: docs/design/recovery.md#verdicts.
 #![expect(clippy::cast_possible_truncation, reason = "test sizes are small")]
 
 use bytes::Bytes;

@@ -3,7 +3,7 @@
 //! Owns: its size, creating it, taking it away.
 //! Never: releases it by itself: that is the operator's decision.
 //! Invariants: it is only made where there is ample room behind it; nothing is ever stored in it.
-//! Source: reliability.md 2.7, ADR-0011.
+//! Source: docs/design/storage.md#disk-failures, ADR-0011.
 
 use std::fs::File;
 use std::io;

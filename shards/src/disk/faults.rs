@@ -3,7 +3,7 @@
 //! Owns: which promise about the device is broken on purpose.
 //! Never: exists in a release build, or breaks anything unless the environment asks for it by name.
 //! Invariants: without the feature every write is durable when it is answered, and every directory is synced.
-//! Source: reliability.md 3.7 and D9.
+//! Source: docs/design/testing.md#crashes-and-power-cuts.
 
 #[cfg(all(feature = "fault-injection", not(debug_assertions)))]
 compile_error!("`fault-injection` breaks durability on purpose and must not be in a release build");

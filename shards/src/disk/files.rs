@@ -3,7 +3,8 @@
 //! Owns: every call that may wait inside the file system: create, lay out, open, rename, unlink.
 //! Never: is waited for by a data core.
 //! Invariants: what is reported done is durable, directory entries included, but for a cut; requests take effect in order of arrival.
-//! Source: reliability.md 2.1; runtime.md section 6.5; performance.md section 2 (unlink in steps).
+//! Source: docs/design/storage.md#device-contract; docs/design/runtime.md#disk; docs/performance-method.md#rulers (unlink in
+//! steps).
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -28,7 +29,7 @@ use together::Helper;
 /// Requests that may wait; cores have few out at a time, so a full queue means a stuck file system.
 const REQUESTS_MAX: usize = 65_536;
 /// Bytes cut off a large file per step before it is unlinked: unlinking 2 GiB at once holds up a
-/// neighbour's commits for tens of milliseconds (performance.md section 2).
+/// neighbour's commits for tens of milliseconds (docs/performance-method.md#rulers).
 const CUT_BYTES: u64 = 64 << 20;
 /// Suffix of a file that is not yet what its name says.
 const TEMPORARY_SUFFIX: &str = ".tmp";

@@ -4,7 +4,7 @@
 //! Never: is used while a core serves.
 //! Invariants: the file system is flushed before anything is read, so that no decision rests on bytes a
 //! crashed predecessor never made durable; every change is durable when the call returns.
-//! Source: reliability.md 2.1, 2.5.
+//! Source: docs/design/storage.md#device-contract, docs/design/recovery.md#steps.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@
 //! Never: removes the file; a stale one does no harm, the lock dies with the process.
 //! Invariants: while the value lives, no other process gets one for the same directory; the name of the directory
 //! is durable before anything is put into it.
-//! Source: reliability.md 2.2.
+//! Source: docs/design/storage.md#layout.
 
 #[cfg(test)]
 mod tests;

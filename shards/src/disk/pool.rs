@@ -4,7 +4,7 @@
 //! Never: hands out uninitialised memory or memory that the kernel still has.
 //! Invariants: what is kept for reuse is bounded; a buffer dropped on another core comes home through a
 //! bounded channel or is freed.
-//! Source: runtime.md section 6.5, performance.md section 2.
+//! Source: docs/design/runtime.md#disk, docs/performance-method.md#rulers.
 #![expect(unsafe_code, reason = "views aligned blocks as bytes")]
 
 use bytes::Bytes;

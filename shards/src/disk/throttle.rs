@@ -3,7 +3,7 @@
 //! Owns: the pauses between its reads and writes.
 //! Never: runs on a data core; saves up time for a later burst.
 //! Invariants: a new limit counts within [`PAUSE_MAX`].
-//! Source: kafka.md 3.6; Kafka's `log.cleaner.io.max.bytes.per.second`.
+//! Source: docs/design/kafka.md#compaction; Kafka's `log.cleaner.io.max.bytes.per.second`.
 
 #[cfg(test)]
 mod tests;

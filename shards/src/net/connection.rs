@@ -4,7 +4,7 @@
 //! Never: blocks, or holds more request memory than it reserved (beyond one small buffer).
 //! Invariants: bytes are handed to the session only while no receive has the buffer; output is taken
 //! from the session only while no send has the message.
-//! Source: architecture.md section 6, reliability.md section 5.
+//! Source: ARCHITECTURE.md#produce, docs/design/runtime.md#overload.
 
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::rc::Rc;
@@ -41,7 +41,7 @@ const OUTPUT_BYTES_MAX: usize = 16 << 20;
 /// A connection without any request for this long is closed. Kafka's `connections.max.idle.ms`.
 const IDLE_MAX: Duration = Duration::from_secs(600);
 /// A connection that takes no byte of its output, or adds none to a large frame that has memory
-/// reserved, for this long is closed. reliability.md section 5.
+/// reserved, for this long is closed. docs/design/runtime.md#overload.
 const STALL_MAX: Duration = Duration::from_secs(30);
 /// How often a connection is looked at for the two bounds above. Fixed, so that each connection has one
 /// such timer in the heap, however often it starts and ends waiting.

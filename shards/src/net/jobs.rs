@@ -5,7 +5,7 @@
 //! Never: knows what a job does.
 //! Invariants: the queues are bounded; the main thread helps with jobs that have waited for 200 ms, so a busy machine
 //! still lets clients in; every result goes to the core that asked.
-//! Source: security.md section 3; ADR-0021, ADR-0024.
+//! Source: docs/design/security.md#structure; ADR-0021, ADR-0024.
 
 #[cfg(test)]
 mod tests;

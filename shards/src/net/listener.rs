@@ -3,7 +3,7 @@
 //! Owns: one socket per core on the same address (SO_REUSEPORT), so that the kernel spreads connections.
 //! Never: accepts; the cores do.
 //! Invariants: with port zero the first socket chooses and the others follow.
-//! Source: runtime.md section 6.4, ADR-0002.
+//! Source: docs/design/runtime.md#network, ADR-0002.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};

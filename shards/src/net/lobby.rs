@@ -4,7 +4,7 @@
 //! Never: reads from a connection that waits.
 //! Invariants: an address has a queue only while it has [`PER_ADDRESS_MAX`] logins under way; one address cannot keep
 //! another out (V4).
-//! Source: security.md section 8, "Before login".
+//! Source: docs/design/security.md#limits.
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: the rate limit of those lines.
 //! Never: logs an ordinary disconnect above debug level.
 //! Invariants: at most a few lines per second and core; what was left out is counted in the next line.
-//! Source: style.md rule 16.
+//! Source: docs/design/style.md#rules (rule 16).
 
 use std::fmt::Display;
 use std::net::SocketAddr;

@@ -4,7 +4,7 @@
 //! Never: is scanned per round; only due entries are touched.
 //! Invariants: an entry may be stale; the connection knows which of its entries counts, so there are at
 //! most a few per connection.
-//! Source: runtime.md section 6.3.
+//! Source: docs/design/runtime.md#the-pump.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

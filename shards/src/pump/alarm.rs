@@ -3,7 +3,7 @@
 //! Owns: their wording and level.
 //! Never: acts on them; the store already did.
 //! Invariants: a core says what is its own; what all cores see alike is said by the first one.
-//! Source: reliability.md 2.7, style.md rule 16.
+//! Source: docs/design/storage.md#disk-failures, docs/design/style.md#rules (rule 16).
 
 use model::ids::ShardId;
 use storage::{Alarm, SpaceLevel};

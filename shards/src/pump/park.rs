@@ -4,7 +4,7 @@
 //! Never: spins past the usual write time while a durable write is out: the kernel worker that
 //! completes the write is bound to this core and would starve.
 //! Invariants: the queues are checked once more between setting the flag and waiting.
-//! Source: performance.md section 2 (the trap), runtime.md section 6.2.
+//! Source: docs/performance-method.md#rulers, docs/design/runtime.md#the-pump.
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! Owns: [`Operation`], [`Message`] and [`Completed`].
 //! Never: borrows; an operation holds its descriptor and its buffer.
 //! Invariants: buffers are on the heap and not resized while the kernel has them.
-//! Source: runtime.md section 6.3, ADR-0002.
+//! Source: docs/design/runtime.md#the-pump, ADR-0002.
 #![expect(
     unsafe_code,
     reason = "adopts descriptors and bytes the kernel filled in"

@@ -3,7 +3,7 @@
 //! Owns: writes and reads with O_DIRECT, the file helper, the directory lock.
 //! Never: looks inside the shell; the files on disk are the evidence.
 //! Invariants: a file created by the shell has its full length at once.
-//! Source: reliability.md 2.1.
+//! Source: docs/design/storage.md#device-contract.
 
 use shards::disk::{DirectoryLock, FsDisk, LockError};
 use storage::exec::Disk;

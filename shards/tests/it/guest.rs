@@ -3,7 +3,7 @@
 //! Owns: answers from every core, bounds, sleeping and waking.
 //! Never: part of the product.
 //! Invariants: every wait has a time limit.
-//! Source: gateway.md 1.
+//! Source: docs/design/gateway.md#structure.
 
 use std::collections::BTreeSet;
 use std::os::fd::AsFd;

@@ -3,7 +3,7 @@
 //! Owns: what is acknowledged survives a stop, orderly or not.
 //! Never: looks at files; what a client reads is the evidence.
 //! Invariants: appends of one connection are answered in order.
-//! Source: architecture.md section 6, reliability.md 2.5.
+//! Source: ARCHITECTURE.md#produce, docs/design/recovery.md#steps.
 
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};

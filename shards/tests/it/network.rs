@@ -3,7 +3,7 @@
 //! Owns: framing, pipelining, routing between cores, memory admission, many connections.
 //! Never: depends on which core accepts a connection.
 //! Invariants: answers come in request order.
-//! Source: architecture.md section 6.
+//! Source: ARCHITECTURE.md#produce.
 
 use std::io::Write;
 

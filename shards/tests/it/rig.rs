@@ -3,7 +3,7 @@
 //! Owns: the data directory and the running cores of one test.
 //! Never: leaves a thread behind.
 //! Invariants: every client operation has a time limit.
-//! Source: style.md section 7.
+//! Source: docs/design/style.md#checks.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};

@@ -3,7 +3,7 @@
 //! Owns: the thread that does it, and both ends of the local socket of that command.
 //! Never: reads from that socket: connecting is the request. It works while the certificate has expired.
 //! Invariants: a bad file changes nothing and is reported once; only root and the broker's user may ask, as with a signal.
-//! Source: security.md section 4; ADR-0024.
+//! Source: docs/design/security.md#tls; ADR-0024.
 
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::io::{self, Read as _, Write as _};

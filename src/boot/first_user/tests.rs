@@ -3,7 +3,7 @@
 //! Owns: what a start that was broken off leaves.
 //! Never: part of the product.
 //! Invariants: a folder of its own each time.
-//! Source: security.md section 5.
+//! Source: docs/design/security.md#authentication.
 
 use std::os::unix::fs::PermissionsExt as _;
 

@@ -3,7 +3,7 @@
 //! Owns: its flags, the brokers that it starts for `--cores`.
 //! Never: leaves a topic, a broker or a directory behind that it made.
 //! Invariants: what was measured is told, whatever comes after it.
-//! Source: gateway.md section 8 (HS-7, HS-8).
+//! Source: docs/design/gateway.md#console.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -3,7 +3,7 @@
 //! Owns: which partitions are moved, and what that means for their readers.
 //! Never: moves a group that has members: they would overwrite it with their next commit.
 //! Invariants: with `--dry-run` nothing changes, and the table is the same.
-//! Source: features.md 3.2, kafka.md 4.8.
+//! Source: docs/design/interface.md#conventions, docs/design/kafka.md#classic-groups.
 
 use clap::Args;
 use kafka_wire::delete_groups_request::DeleteGroupsRequest;

@@ -3,7 +3,7 @@
 //! Owns: the form of `super-users`.
 //! Never: reads a key file; `boot` does.
 //! Invariants: rights are enforced wherever clients log in.
-//! Source: docs/rights.md, docs/audit.md.
+//! Source: docs/rights.md#what-each-api-needs, docs/audit.md#a-record.
 
 use api::access::Policy;
 use broker::audit::{AuditConfig, Required};

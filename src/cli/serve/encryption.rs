@@ -3,7 +3,7 @@
 //! Owns: the first reading of the files, and the words for what is wrong with them.
 //! Never: starts without TLS because a file is wrong; ignores a setting that would have kept a client out.
 //! Invariants: the error names the key and the file.
-//! Source: security.md section 4.
+//! Source: docs/design/security.md#tls.
 
 use std::path::PathBuf;
 

@@ -3,7 +3,7 @@
 //! Owns: where it may be open without TLS and logins.
 //! Never: opens it.
 //! Invariants: other machines reach it only with TLS and logins, or with `--insecure`.
-//! Source: gateway.md section 3.
+//! Source: docs/design/gateway.md#http.
 
 use std::path::PathBuf;
 

@@ -3,7 +3,7 @@
 //! Owns: the defaults of a listener, and the refusal of unprotected ones.
 //! Never: binds a socket.
 //! Invariants: a listener that other machines reach has TLS and a login, unless `insecure` is on.
-//! Source: security.md section 12.
+//! Source: docs/design/security.md#defaults.
 
 #[cfg(test)]
 mod tests;

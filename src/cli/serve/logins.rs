@@ -3,7 +3,7 @@
 //! Owns: which combinations are refused before the start.
 //! Never: uses the network; repeats a URL, which may hold a password.
 //! Invariants: an identity provider has an issuer, an audience and keys, or there is none.
-//! Source: security.md sections 5 and 12.
+//! Source: docs/design/security.md#authentication, docs/design/security.md#defaults.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Owns: three digits and a unit.
 //! Never: used where programs read.
 //! Invariants: none.
-//! Source: features.md 3.2 point 5.
+//! Source: docs/design/interface.md#commands.
 
 /// Three digits that matter.
 fn short(value: f64) -> String {

@@ -3,7 +3,7 @@
 //! Owns: types of fields, bounds.
 //! Never: part of the product.
 //! Invariants: each test has a log of its own.
-//! Source: gateway.md section 7.
+//! Source: docs/design/gateway.md#health-and-alerts.
 
 use api::Level;
 use api::operator::EventValue;

@@ -3,7 +3,7 @@
 //! Owns: the number that a flush takes as its bound.
 //! Never: lets anybody see an answer whose event it does not count yet.
 //! Invariants: a request that an answer caused finds the answered event counted.
-//! Source: reliability.md 3.7.
+//! Source: docs/design/testing.md#crashes-and-power-cuts.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

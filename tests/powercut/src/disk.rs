@@ -4,7 +4,7 @@
 //! Never: answers a write or flush before it is recorded.
 //! Invariants: a flush covers the events that were answered before it arrived, and nothing else: what was
 //! still on its way then may be lost.
-//! Source: reliability.md 2.1 and 3.7.
+//! Source: docs/design/storage.md#device-contract, docs/design/testing.md#crashes-and-power-cuts.
 
 use std::collections::VecDeque;
 use std::fs::File;

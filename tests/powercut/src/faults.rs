@@ -3,7 +3,7 @@
 //! Owns: the commands of the control socket and what they do to later requests.
 //! Never: changes a recorded event.
 //! Invariants: every fault is off until asked for; a counted fault ends by itself.
-//! Source: reliability.md 2.7 and 3.7.
+//! Source: docs/design/storage.md#disk-failures, docs/design/testing.md#crashes-and-power-cuts.
 
 #[cfg(test)]
 mod tests;

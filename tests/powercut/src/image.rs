@@ -3,7 +3,7 @@
 //! Owns: the ways in which unflushed writes survive.
 //! Never: touches what a flush covered.
 //! Invariants: the image is a function of recording, number of events and seed.
-//! Source: reliability.md 2.1 and 3.7, tool 2.
+//! Source: docs/design/storage.md#device-contract, docs/design/testing.md#crashes-and-power-cuts.
 
 #[cfg(test)]
 mod tests;

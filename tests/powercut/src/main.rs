@@ -3,7 +3,7 @@
 //! Owns: the command line.
 //! Never: knows the broker.
 //! Invariants: everything is a function of the recording and a seed.
-//! Source: reliability.md 3.7.
+//! Source: docs/design/testing.md#crashes-and-power-cuts.
 
 mod answered;
 mod disk;

@@ -4,7 +4,7 @@
 //! Never: drops or merges events.
 //! Invariants: event numbers are dense from 0; the position file holds the number of events recorded, and is
 //! raised before the event is answered, so whoever saw an answer finds its event below the position.
-//! Source: reliability.md 3.7.
+//! Source: docs/design/testing.md#crashes-and-power-cuts.
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};

@@ -3,7 +3,7 @@
 //! Owns: the commands of its control socket, the pattern, the count of refused requests.
 //! Never: touches the tree.
 //! Invariants: there is room until told otherwise, and again after `heal`; overwriting never needs room.
-//! Source: reliability.md 2.7.
+//! Source: docs/design/storage.md#disk-failures.
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: the threads; the file's name and attributes.
 //! Never: decides anything about data.
 //! Invariants: a request reaches the disk in the order in which the kernel queued it.
-//! Source: reliability.md 3.7, tool 1.
+//! Source: docs/design/testing.md#crashes-and-power-cuts.
 
 use std::ffi::OsStr;
 use std::fs::File;

@@ -3,7 +3,7 @@
 //! Owns: the FUSE operations of a broker's data directory, their recording, and refusing those without room.
 //! Never: makes a name durable because its file was synced, as journaling file systems happen to do.
 //! Invariants: an operation is recorded before it is answered, in the order in which it took effect.
-//! Source: reliability.md 2.3 (I5) and 3.7.
+//! Source: docs/design/storage.md#invariants (I5), docs/design/testing.md#crashes-and-power-cuts.
 
 use std::ffi::OsStr;
 use std::io;

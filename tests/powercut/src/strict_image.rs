@@ -4,7 +4,7 @@
 //! Never: loses a change that a sync of its own file or directory covered.
 //! Invariants: a name is durable only once its directory was synced; other names survive in the order in which
 //! they were changed, so the image is one that a journaling file system may leave.
-//! Source: reliability.md 2.3 (I5), 3.7.
+//! Source: docs/design/storage.md#invariants (I5), docs/design/testing.md#crashes-and-power-cuts.
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: the operations, their bytes in a recording, and what a tree looks like after some of them.
 //! Never: knows what is durable; `strict_image` does.
 //! Invariants: inode numbers are never used twice; applying an operation whose object is missing changes nothing.
-//! Source: reliability.md 2.3 (I5) and 3.7.
+//! Source: docs/design/storage.md#invariants (I5), docs/design/testing.md#crashes-and-power-cuts.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -3,7 +3,7 @@
 //! Owns: its bounds, and the jobs that compute its flights.
 //! Never: computes on the data core (V4).
 //! Invariants: a job starts only when a whole record is there; nothing is read while it runs.
-//! Source: security.md sections 3, 4 and 8.
+//! Source: docs/design/security.md#structure, docs/design/security.md#tls, docs/design/security.md#limits.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Owns: the inner session, the frames that it has not taken, and the responses that are not encrypted yet.
 //! Never: encrypts more than [`TURN_BYTES`] at a time.
 //! Invariants: small responses share a record; large ones are encrypted from where they lie.
-//! Source: security.md section 4.
+//! Source: docs/design/security.md#tls.
 
 use api::{ChunkSink, CommandSink, Session, SessionError, TransmitStatus};
 use bytes::BytesMut;

@@ -3,7 +3,7 @@
 //! Owns: when it is verified again: after a reload, and when it expires.
 //! Never: verifies on the data core.
 //! Invariants: a connection has one verification under way at most.
-//! Source: security.md section 4.
+//! Source: docs/design/security.md#tls.
 
 use std::net::IpAddr;
 use std::sync::Arc;

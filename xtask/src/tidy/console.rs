@@ -3,7 +3,7 @@
 //! Owns: comparing `console/dist/SOURCE` with a sum over the sources.
 //! Never: builds anything: that needs Node.
 //! Invariants: `console/scripts/source.mjs` makes the same sum.
-//! Source: gateway.md section 8, ADR-0017.
+//! Source: docs/design/gateway.md#console, ADR-0017.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};

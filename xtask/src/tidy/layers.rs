@@ -3,7 +3,7 @@
 //! Owns: the table of arrows and the places of heavy dependencies.
 //! Never: resolves features or transitive dependencies; direct ones are what a crate chose.
 //! Invariants: a crate that is not in the table is a finding, so the table stays complete.
-//! Source: architecture.md section 4 and A6.
+//! Source: ARCHITECTURE.md#layers, ARCHITECTURE.md#invariants (A6).
 
 use super::{Finding, Source};
 
@@ -120,7 +120,7 @@ fn check_arrow(
 ) {
     let is_ours = ARROWS.iter().any(|(name, _, _)| *name == dependency);
     if is_ours && !allowed.contains(&dependency) {
-        let what = format!("{package} must not depend on {dependency} (architecture.md section 4)");
+        let what = format!("{package} must not depend on {dependency} (ARCHITECTURE.md#layers)");
         findings.push(finding(source, &what));
     }
 }

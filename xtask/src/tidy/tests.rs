@@ -46,7 +46,7 @@ fn kafka_may_not_see_broker() {
     );
     assert_eq!(
         found,
-        ["kafka must not depend on broker (architecture.md section 4)"]
+        ["kafka must not depend on broker (ARCHITECTURE.md#layers)"]
     );
 }
 

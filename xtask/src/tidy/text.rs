@@ -3,7 +3,7 @@
 //! Owns: line-based checks.
 //! Never: parses Rust; each rule is simple enough to be read off a line.
 //! Invariants: a rule that fires names the line and the remedy.
-//! Source: style.md rules 1, 4 to 6, 14, 25, 28, 30.
+//! Source: docs/design/style.md#rules (rules 1, 4 to 6, 14, 25, 28, 30).
 
 use super::{Finding, Source};
 
@@ -137,7 +137,7 @@ fn broken_rules(path: &str, line: &str) -> Vec<String> {
     );
     rule(
         line.starts_with("#[allow("),
-        "use #[expect(lint, reason)] (models.md)",
+        "use #[expect(lint, reason)] (docs/design/style.md#rules)",
     );
     rule(
         is_test(path) && line.contains("thread::sleep("),

@@ -3,7 +3,7 @@
 //! Owns: the two assignors, `uniform` and `range`.
 //! Never: leaves a partition out that somebody subscribes to, or gives it to two; looks at all members for each topic.
 //! Invariants: the same input gives the same result; `uniform` moves no partition that need not move.
-//! Source: KIP-848 (assignors); kafka.md 4.15.
+//! Source: KIP-848 (assignors); docs/design/kafka.md#newer-protocols.
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: who is a member, what it subscribes to, when everybody gets a new target.
 //! Never: answers before what the answer says is durable.
 //! Invariants: every target is of the epoch that it is written with; a session ends in time whatever its member does.
-//! Source: kafka.md 4.15; KIP-848, KIP-1082.
+//! Source: docs/design/kafka.md#newer-protocols; KIP-848, KIP-1082.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Owns: the batch with everything that changed; answers until their records are durable.
 //! Never: shows an epoch or an assignment that a crash could take back.
 //! Invariants: what could not be written stays unwritten and goes with the next batch.
-//! Source: architecture.md section 5; kafka.md 4.8.
+//! Source: docs/design/runtime.md#contracts; docs/design/kafka.md#classic-groups.
 
 use std::collections::BTreeSet;
 

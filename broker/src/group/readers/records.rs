@@ -3,7 +3,7 @@
 //! Owns: which part of a group a key names; writing and reading the values.
 //! Never: panics or over-allocates on bytes that were read.
 //! Invariants: what is written decodes to the same; every part has one key.
-//! Source: docs/format.md; the schemas `ConsumerGroup*Key` and `ConsumerGroup*Value` v0.
+//! Source: docs/format.md#committed-offsets; the schemas `ConsumerGroup*Key` and `ConsumerGroup*Value` v0.
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: what a member's texts weigh, and whether there is room for them.
 //! Never: refuses a member for partitions, which it did not choose, or for what it brought before.
 //! Invariants: whatever a client can make longer is counted.
-//! Source: kafka.md 4.15.
+//! Source: docs/design/kafka.md#newer-protocols.
 
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
 //! Owns: each distinct subscription, once; how many ask for a topic.
 //! Never: looks at all members: a member that subscribes as others do costs one look-up.
 //! Invariants: a name is among [`Names`] while a subscription has it or an expression matches it.
-//! Source: KIP-848; kafka.md 4.15.
+//! Source: KIP-848; docs/design/kafka.md#newer-protocols.
 
 #[cfg(test)]
 mod tests;

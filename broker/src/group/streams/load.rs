@@ -4,7 +4,7 @@
 //! Never: trusts that all batches were written: an earlier one may have failed.
 //! Invariants: the last record of a key wins; members keep epoch and tasks and get a whole session; a record that
 //! belongs to nothing gets its tombstone with the next batch.
-//! Source: KIP-1071 (records), docs/format.md.
+//! Source: KIP-1071 (records), docs/format.md#committed-offsets.
 
 use std::collections::BTreeMap;
 

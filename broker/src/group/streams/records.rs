@@ -3,7 +3,7 @@
 //! Owns: which piece of a group a key names; writing and reading the values.
 //! Never: panics or over-allocates on bytes that were read; accepts a topology that a heartbeat could not bring.
 //! Invariants: what is written decodes to the same.
-//! Source: docs/format.md; the schemas `StreamsGroup*Key` and `StreamsGroup*Value` v0.
+//! Source: docs/format.md#committed-offsets; the schemas `StreamsGroup*Key` and `StreamsGroup*Value` v0.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Random members, crashes and disk faults against what must always hold.
 //!
-//! Checked (reliability.md 3.3, S21): one owner per generation and partition; acknowledged commits survive a
+//! Checked (S21 in docs/design/testing.md#checked-properties): one owner per generation and partition; acknowledged commits survive a
 //! restart; acknowledged offsets never go back; every command is answered; the group settles when faults end.
 
 use model::prng::Prng;

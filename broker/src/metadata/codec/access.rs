@@ -3,7 +3,7 @@
 //! Owns: their layout in commands, and their records in snapshots.
 //! Never: skips an entry that it does not understand: it might be a deny.
 //! Invariants: these records follow those of brokers and topics.
-//! Source: docs/format.md.
+//! Source: docs/format.md#rights-and-the-audit-log.
 
 use api::access::{Operation, ResourceKind};
 use api::acl::{Acl, Pattern, Permission};

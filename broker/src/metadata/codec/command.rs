@@ -3,7 +3,7 @@
 //! Owns: kinds and versions of command records.
 //! Never: checks what a command means; `apply` is total.
 //! Invariants: one record per entry; every kind is mandatory so far.
-//! Source: reliability.md 1.10.
+//! Source: docs/design/metadata.md#life-cycle.
 
 use api::metadata::{ConfigChange, ConfigOp, ConfigResource};
 use bytes::Bytes;

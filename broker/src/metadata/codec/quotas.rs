@@ -3,7 +3,7 @@
 //! Owns: the numbers of quotas and of kinds of entities.
 //! Never: accepts a quota twice, or a limit that is none.
 //! Invariants: a number keeps its meaning for ever.
-//! Source: reliability.md 1.10, docs/format.md.
+//! Source: docs/design/metadata.md#life-cycle, docs/format.md#versions.
 
 use api::quota::{Quota, QuotaEntity, Rate, Whom};
 use model::wire::{DecodeError, Reader, Writer};

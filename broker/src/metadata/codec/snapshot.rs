@@ -3,7 +3,7 @@
 //! Owns: kinds and versions of snapshot records, and the checks that make an image whole.
 //! Never: trusts a count or a reference.
 //! Invariants: records are in id order, so equal images give equal bytes; the last record counts the others.
-//! Source: reliability.md 1.10 to 1.12.
+//! Source: docs/design/metadata.md#life-cycle, docs/design/metadata.md#state-machine, docs/design/metadata.md#raft.
 
 use std::collections::BTreeMap;
 

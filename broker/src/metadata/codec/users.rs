@@ -3,7 +3,7 @@
 //! Owns: verifiers on disk.
 //! Never: trusts a length.
 //! Invariants: what is written reads back the same.
-//! Source: docs/format.md; security.md section 3.
+//! Source: docs/format.md#versions; docs/design/security.md#structure.
 
 use api::token::TokenView;
 use crypto::scram::{Hash, Verifier};

@@ -3,7 +3,7 @@
 //! Owns: the table, and which of them [`BrokerConfig`] holds as fields.
 //! Never: resolves values.
 //! Invariants: sorted by name; none is a default of a topic key.
-//! Source: kafka.md 4.12, Apache Kafka broker configs.
+//! Source: docs/design/kafka.md#configs, Apache Kafka broker configs.
 
 use api::metadata::ConfigType::{Boolean, Double, Int, List, Long, Short, String};
 

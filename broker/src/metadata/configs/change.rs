@@ -3,7 +3,7 @@
 //! Owns: set, delete, append and subtract on a map of values.
 //! Never: checks values; `plan` does before a change is proposed.
 //! Invariants: deterministic: used by planning and by applying.
-//! Source: kafka.md 4.12, KIP-339.
+//! Source: docs/design/kafka.md#configs, KIP-339.
 
 use api::error::MetadataError;
 use api::metadata::{ConfigChange, ConfigOp};

@@ -3,7 +3,7 @@
 //! Owns: [`Check`] and the parsing of config values.
 //! Never: knows a key by name.
 //! Invariants: a value that passed parses; parsing never panics.
-//! Source: kafka.md 4.12.
+//! Source: docs/design/kafka.md#configs.
 
 use api::metadata::ConfigType;
 

@@ -3,7 +3,7 @@
 //! Owns: the answer to `ConfigCommand::Describe` for one resource.
 //! Never: changes anything.
 //! Invariants: all keys of the resource unless keys were named, each with its source and synonyms.
-//! Source: kafka.md 4.12.
+//! Source: docs/design/kafka.md#configs.
 
 use api::audit::{AUDIT_TOPIC, HEAD_CONFIG};
 use api::error::MetadataError;

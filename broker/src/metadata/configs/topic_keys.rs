@@ -3,7 +3,7 @@
 //! Owns: the table.
 //! Never: resolves values.
 //! Invariants: sorted by name; names, types and defaults as in Apache Kafka 4, ours begin with `rapidmq.`.
-//! Source: kafka.md 4.12, Apache Kafka topic configs, KIP-1030 (defaults of 4.0).
+//! Source: docs/design/kafka.md#configs, Apache Kafka topic configs, KIP-1030 (defaults of 4.0).
 
 use api::metadata::ConfigType::{Boolean, Double, Int, List, Long, String};
 

@@ -3,7 +3,7 @@
 //! Owns: the order of precedence: topic, broker, cluster-wide, static, default.
 //! Never: checks values.
 //! Invariants: the first candidate is the effective one.
-//! Source: kafka.md 4.12.
+//! Source: docs/design/kafka.md#configs.
 
 use api::metadata::ConfigSource;
 

@@ -3,7 +3,7 @@
 //! Owns: which keys may be altered how, and rules between keys.
 //! Never: changes an image.
 //! Invariants: what passes leaves only legal values behind.
-//! Source: kafka.md 4.12, KIP-339.
+//! Source: docs/design/kafka.md#configs, KIP-339.
 
 use api::audit::AUDIT_TOPIC;
 use api::error::MetadataError;

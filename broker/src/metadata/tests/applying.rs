@@ -3,7 +3,7 @@
 //! Owns: what each command does to the image.
 //! Never: plans.
 //! Invariants: as in the parent.
-//! Source: reliability.md 1.11, kafka.md 4.5.
+//! Source: docs/design/metadata.md#state-machine, docs/design/kafka.md#leader-epochs.
 
 use api::error::MetadataError;
 use api::metadata::{ConfigOp, TopicFilter, TopicKey};

@@ -3,7 +3,7 @@
 //! Owns: order and bounds of lists, owners.
 //! Never: applies anything but new topics.
 //! Invariants: as in the parent.
-//! Source: gateway.md section 1.
+//! Source: docs/design/gateway.md#structure.
 
 use api::Catalogue;
 use api::metadata::TopicKey;

@@ -3,7 +3,7 @@
 //! Owns: round trips, damage, versions.
 //! Never: applies decoded commands beyond what is needed to compare.
 //! Invariants: no input makes a decoder panic.
-//! Source: reliability.md 1.10.
+//! Source: docs/design/metadata.md#life-cycle.
 
 use api::metadata::{ConfigChange, ConfigOp, ConfigResource};
 use model::ids::BrokerId;

@@ -3,7 +3,7 @@
 //! Owns: the catalogue's own soundness, altering, describing, typed settings.
 //! Never: parses files.
 //! Invariants: as in the parent.
-//! Source: kafka.md 4.12.
+//! Source: docs/design/kafka.md#configs.
 
 use api::error::MetadataError;
 use api::metadata::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource};

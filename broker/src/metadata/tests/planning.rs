@@ -3,7 +3,7 @@
 //! Owns: every rule a metadata request must satisfy.
 //! Never: applies what it planned, except to check that it can be.
 //! Invariants: as in the parent.
-//! Source: kafka.md 4.6, 4.12.
+//! Source: docs/design/kafka.md#topics, docs/design/kafka.md#configs.
 
 use api::error::MetadataError;
 use api::metadata::{NewTopic, TopicKey};

@@ -3,7 +3,7 @@
 //! Owns: one table of all steps of precedence.
 //! Never: charges anybody.
 //! Invariants: as in the parent.
-//! Source: KIP-55, KIP-546, KIP-612; security.md 8.
+//! Source: KIP-55, KIP-546, KIP-612; docs/design/security.md#limits.
 
 use api::error::MetadataError;
 use api::quota::{

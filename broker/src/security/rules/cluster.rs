@@ -3,7 +3,7 @@
 //! Owns: their rules, and how their changes read in the audit log.
 //! Never: writes a credential into an event (V6).
 //! Invariants: giving a right or a password needs ALTER on the cluster.
-//! Source: docs/rights.md.
+//! Source: docs/rights.md#what-each-api-needs.
 
 use std::sync::Arc;
 

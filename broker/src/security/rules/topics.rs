@@ -3,7 +3,7 @@
 //! Owns: the rules of topics and configs.
 //! Never: refuses a whole request because of one element; writes the value of a broker config into the audit log (V6).
 //! Invariants: a list of everything leaves out what the caller may not describe.
-//! Source: docs/rights.md; KIP-277, KIP-525.
+//! Source: docs/rights.md#what-each-api-needs; KIP-277, KIP-525.
 
 use api::access::Operation::{Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs};
 use api::access::Resource::{self, Cluster, Group, Topic};

@@ -3,7 +3,7 @@
 //! Owns: paces and what they mean.
 //! Never: part of the product.
 //! Invariants: none.
-//! Source: gateway.md section 2.
+//! Source: docs/design/gateway.md#meters.
 
 use std::time::Duration;
 

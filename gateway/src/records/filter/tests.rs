@@ -3,7 +3,7 @@
 //! Owns: which records they take.
 //! Never: part of the product.
 //! Invariants: none.
-//! Source: gateway.md section 4.
+//! Source: docs/design/gateway.md#records.
 
 use model::batch::{BatchBuilder, BatchInfo, NewRecord, Records};
 

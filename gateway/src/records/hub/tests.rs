@@ -3,7 +3,7 @@
 //! Owns: who waits, and when it ends.
 //! Never: part of the product.
 //! Invariants: none.
-//! Source: gateway.md section 4.
+//! Source: docs/design/gateway.md#records.
 
 use std::cell::Cell;
 use std::future::pending;

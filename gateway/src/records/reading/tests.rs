@@ -3,7 +3,7 @@
 //! Owns: what one answer holds and where the next begins.
 //! Never: part of the product.
 //! Invariants: none.
-//! Source: gateway.md section 4.
+//! Source: docs/design/gateway.md#records.
 
 use super::*;
 

@@ -3,7 +3,7 @@
 //! Owns: the three types.
 //! Never: part of the product.
 //! Invariants: none.
-//! Source: gateway.md section 4.
+//! Source: docs/design/gateway.md#records.
 
 use super::*;
 

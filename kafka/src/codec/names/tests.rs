@@ -3,7 +3,7 @@
 //! Owns: agreement with names that are not, bounds of what is kept.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: architecture.md A9.
+//! Source: ARCHITECTURE.md#invariants (A9).
 
 use proptest::collection::vec;
 use proptest::prelude::*;

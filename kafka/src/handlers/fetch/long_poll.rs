@@ -4,7 +4,7 @@
 //! Never: reads a clock or polls: shards wake parked fetches.
 //! Invariants: while probing, what is asked for and not answered plus what is there is at most `bytes_max`; a
 //! partition has at most one command unanswered; after the first cancellation nothing is asked again.
-//! Source: kafka.md 4.4.2; KIP-74 (order and one whole batch).
+//! Source: docs/design/kafka.md#fetch; KIP-74 (order and one whole batch).
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! Owns: the session of a connection; what is left out of an answer.
 //! Never: outlives its connection: the reader begins another one.
 //! Invariants: records, errors and moved ends are always told; who got records has his next turn after the others.
-//! Source: kafka.md 4.4.3; KIP-227, KIP-516 (ids of topics).
+//! Source: docs/design/kafka.md#fetch-sessions; KIP-227, KIP-516 (ids of topics).
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Owns: versions, long polls, budgets, errors.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 4.4.
+//! Source: docs/design/kafka.md#fetch.
 
 use api::error::{PartitionError, ReadError};
 use api::metadata::TopicKey;

@@ -3,7 +3,7 @@
 //! Owns: versions, validation, acks, errors.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 3.2, 4.3.
+//! Source: docs/design/kafka.md#validation, docs/design/kafka.md#produce.
 
 use api::error::{AppendError, PartitionError};
 use api::metadata::TopicKey;
@@ -479,7 +479,7 @@ fn compressed_bytes_that_no_client_can_read_are_refused() {
 }
 
 /// Heap allocations of a session for produce requests with one partition: taking one, answering it, handing its
-/// response over. A ratchet: these may only fall (performance.md section 5).
+/// response over. A ratchet: these may only fall (docs/performance-method.md#what-is-measured-and-how).
 const ALLOCATIONS_MAX: [u64; 3] = [2, 0, 1];
 
 // What a hundred requests take, answer and send, `deep` of them at a time, when queues have grown to what they need.

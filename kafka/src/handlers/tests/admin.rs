@@ -3,7 +3,7 @@
 //! Owns: pages of topics, elections, reassignments, directories, resources with configuration.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 1.4.
+//! Source: docs/design/kafka.md#administration.
 
 use api::error::{MetadataError, PartitionError};
 use api::metadata::{ConfigResource, TopicFilter, TopicKey, TopicView};

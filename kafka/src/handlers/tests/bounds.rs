@@ -3,7 +3,7 @@
 //! Owns: repeated names and long lists, whose answers are far larger than themselves.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: architecture.md A9; kafka.md 2.3.
+//! Source: ARCHITECTURE.md#invariants (A9); docs/design/kafka.md#codec.
 
 use api::error::MetadataError;
 use api::group::{Committed, Position};

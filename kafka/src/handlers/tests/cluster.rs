@@ -3,7 +3,7 @@
 //! Owns: the APIs about the cluster as a whole.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 4.1, 4.6, 4.9.
+//! Source: docs/design/kafka.md#connections, docs/design/kafka.md#topics, docs/design/kafka.md#idempotence.
 
 use api::error::{GroupError, MetadataError};
 use api::metadata::{

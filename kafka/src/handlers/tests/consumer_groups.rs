@@ -3,7 +3,7 @@
 //! Owns: its two requests, at every version.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 4.15.
+//! Source: docs/design/kafka.md#newer-protocols.
 
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
 //! Owns: the APIs of the classic group protocol but for offsets.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 4.8.
+//! Source: docs/design/kafka.md#classic-groups.
 
 use api::error::GroupError;
 use api::group::{

@@ -4,7 +4,7 @@
 //! Never: part of the product.
 //! Invariants: a whole frame leads to an answer, to questions for the broker, or to the end of the connection; it is
 //! never met with silence.
-//! Source: kafka.md 2.3, 4.1.
+//! Source: docs/design/kafka.md#codec, docs/design/kafka.md#connections.
 
 use model::prng::Prng;
 

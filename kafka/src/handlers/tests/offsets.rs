@@ -3,7 +3,7 @@
 //! Owns: the APIs about positions.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 4.5, 4.7, 4.8.
+//! Source: docs/design/kafka.md#leader-epochs, docs/design/kafka.md#offset-lookup, docs/design/kafka.md#classic-groups.
 
 use api::error::{DeleteRecordsError, GroupError, PartitionError, ReadError};
 use api::group::{Committed, Position};

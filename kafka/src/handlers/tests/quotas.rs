@@ -3,7 +3,7 @@
 //! Owns: what filters and entities may say.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 4.14; KIP-546.
+//! Source: docs/design/kafka.md#quotas; KIP-546.
 
 use api::error::MetadataError;
 use api::quota::{EntityType, PartFilter, Quota, QuotaEntity, QuotaFilter, Rate, Whom};

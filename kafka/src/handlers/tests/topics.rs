@@ -3,7 +3,7 @@
 //! Owns: the APIs that create, change and delete them.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 4.12.
+//! Source: docs/design/kafka.md#configs.
 
 use api::error::MetadataError;
 use api::metadata::{

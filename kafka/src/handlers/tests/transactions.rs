@@ -3,7 +3,7 @@
 //! Owns: one conversation per API and outcome.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 4.10.
+//! Source: docs/design/kafka.md#transactions.
 
 use api::error::{AppendError, GroupError, TransactionError};
 use api::group::OffsetToCommit;

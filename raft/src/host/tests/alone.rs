@@ -3,7 +3,7 @@
 //! Owns: election, commit, restart, damage, snapshots.
 //! Never: sends a message.
 //! Invariants: as in the parent.
-//! Source: reliability.md 1.12.
+//! Source: docs/design/metadata.md#raft.
 
 use bytes::Bytes;
 

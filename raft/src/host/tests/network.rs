@@ -3,7 +3,7 @@
 //! Owns: the cluster of simulated nodes.
 //! Never: loses what a disk was given.
 //! Invariants: applied entries agree at every index, always.
-//! Source: reliability.md 3.2, 3.3.
+//! Source: docs/design/testing.md#simulation, docs/design/testing.md#checked-properties.
 
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 //! Owns: election, replication, loss, crashes, pre-vote, determinism, hostile messages.
 //! Never: relies on a particular node winning.
 //! Invariants: as in the parent.
-//! Source: reliability.md 1.12.
+//! Source: docs/design/metadata.md#raft.
 
 use model::prng::Prng;
 

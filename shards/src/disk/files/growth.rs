@@ -3,7 +3,7 @@
 //! Owns: its place on the device, its first bytes and its zeros, and what is undone if it cannot have them.
 //! Never: makes anything durable, or makes directories.
 //! Invariants: what could not be laid out whole goes: a new file is removed, another keeps the length it had.
-//! Source: reliability.md 2.1 and 2.2 (preallocation by demand).
+//! Source: docs/design/storage.md#device-contract, docs/design/storage.md#layout (preallocation by demand).
 
 use std::fs::File;
 use std::io;

@@ -4,7 +4,7 @@
 //! Never: answers before what was done is durable.
 //! Invariants: requests take effect in order of arrival; a batch of new or growing files is written in waves and costs one
 //! flush of the file system where that is known to flush everything, else each file is written and flushed by itself.
-//! Source: reliability.md 2.1; syncfs(2); performance.md P15 (10,000 partitions).
+//! Source: docs/design/storage.md#device-contract; syncfs(2); docs/performance.md#all-numbers (P15, 10,000 partitions).
 
 #[cfg(test)]
 mod tests;

@@ -4,7 +4,7 @@
 //! Never: makes anything durable; has more on its way than one ordinary write of zeros would be.
 //! Invariants: a wave has ended before the next begins, so the zeros are nobody else's while heads are put among them; a
 //! write that fails fails its file alone.
-//! Source: performance.md P15 (10,000 partitions); runtime.md section 6.
+//! Source: docs/performance.md#all-numbers (P15, 10,000 partitions); docs/design/runtime.md#the-pump.
 
 use std::io;
 use std::sync::Arc;

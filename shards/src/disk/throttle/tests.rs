@@ -3,7 +3,7 @@
 //! Owns: the arithmetic of a debt.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps.
-//! Source: kafka.md 3.6.
+//! Source: docs/design/kafka.md#compaction.
 
 use super::*;
 

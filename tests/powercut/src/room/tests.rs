@@ -3,7 +3,7 @@
 //! Owns: patterns, commands, counting.
 //! Never: mounts anything.
 //! Invariants: none.
-//! Source: reliability.md 2.7.
+//! Source: docs/design/storage.md#disk-failures.
 
 use super::{Command, Need, Room, matches};
 

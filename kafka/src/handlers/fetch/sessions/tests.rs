@@ -3,7 +3,7 @@
 //! Owns: what is told when, and in which order partitions have their turn.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
-//! Source: kafka.md 4.4.3.
+//! Source: docs/design/kafka.md#fetch-sessions.
 
 use api::partition::Records;
 use bytes::Bytes;
