@@ -63,5 +63,16 @@ impl std::fmt::Display for Fatal {
 
 impl std::error::Error for Fatal {}
 
+/// Marks a case that cannot happen. The argument states the rule that excludes it.
+///
+/// It panics with that rule and its place in the source, which ends the process. Use it in the `else` of a `let` or in
+/// a `match` arm; use `assert!` for a condition. Never use it on input from a client, a peer or the disk (A12).
+#[macro_export]
+macro_rules! invariant {
+    ($($rule:tt)+) => {
+        ::core::panic!("invariant broken: {}", ::core::format_args!($($rule)+))
+    };
+}
+
 #[cfg(test)]
 mod tests;

@@ -27,3 +27,13 @@ fn a_fatal_condition_shows_reason_and_detail() {
         "DiskWriteFailed: journal 3: input/output error"
     );
 }
+
+#[test]
+fn a_broken_invariant_panics_with_its_rule() {
+    let log = std::hint::black_box(7);
+    let panic = std::panic::catch_unwind(|| invariant!("log {log} has a segment")).unwrap_err();
+    assert_eq!(
+        panic.downcast_ref::<String>().unwrap(),
+        "invariant broken: log 7 has a segment"
+    );
+}
