@@ -1,4 +1,4 @@
-"""Whatever the documents tell people to type works, in an empty folder and with every default."""
+"""The commands of README.md and those in the running text of docs/ work with every default. test_book.py runs the blocks of docs/."""
 
 import os
 import shlex
@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from broker import ROOT, binary, wait_until
-from documents import commands
+from documents import brief, commands
 from network import Network
 from plain import Plain
 
@@ -76,18 +76,6 @@ def test_a_documented_start_works_again_after_a_stop_and_after_a_kill(tmp_path, 
                 assert broker.serves().endswith(":9092")
                 assert broker.cli("produce", "t", "x", *access(words)).returncode == 0
                 end(broker)
-
-
-def brief(words):
-    """A measurement as it is written, but for its length."""
-    words = list(words)
-    lengths = {"--duration": "200ms", "--warmup": "100ms", "--rounds": "1"}
-    for flag, value in lengths.items():
-        if flag in words:
-            words[words.index(flag) + 1] = value
-        elif flag == "--duration" or (flag == "--warmup" and "consume" not in words):
-            words += [flag, value]
-    return words
 
 
 @pytest.mark.parametrize("words", OTHERS, ids=shlex.join)
