@@ -1,4 +1,4 @@
-//! Who somebody is, and what he may do.
+//! Principals and their permissions.
 //!
 //! Owns: [`Principal`], operations and resources as Kafka's ACLs name them.
 //! Never: decides; the guard of the broker does (V2).
@@ -14,7 +14,7 @@ use model::time::Now;
 /// The user of a connection on a listener without logins.
 pub const ANONYMOUS: &str = "ANONYMOUS";
 
-/// Somebody whom the broker knows.
+/// An identity known to the broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Principal {
     /// The name; ACLs call it `User:NAME`.
@@ -23,17 +23,17 @@ pub struct Principal {
     pub roles: Vec<String>,
     /// The address of the client, never that of the listener.
     pub address: IpAddr,
-    /// How the name was proven.
+    /// The authentication method.
     pub proof: Proof,
-    /// The id of the access token that was the proof.
+    /// The id of the access token used to log in.
     pub token: Option<String>,
     /// Identifies the verifier that its password was checked against.
     pub verifier: Option<u64>,
-    /// When the proof expires, in milliseconds since 1970.
+    /// When the credential expires, in milliseconds since 1970.
     pub expires_ms: Option<i64>,
 }
 
-/// How a principal proved its name.
+/// How a principal authenticated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Proof {
     /// The listener asks for no proof.
@@ -75,7 +75,7 @@ impl std::fmt::Display for Principal {
 }
 
 numbered! {
-    /// What is done to a resource. The numbers are Kafka's.
+    /// An operation on a resource. The numbers are Kafka's.
     pub enum Operation {
         /// Every operation; only in entries.
         All = 2 "ALL",
@@ -162,7 +162,7 @@ impl ResourceKind {
     }
 }
 
-/// What something is done to.
+/// The target of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource<'a> {
     /// The cluster as a whole.
@@ -230,8 +230,8 @@ pub struct Denied {
     pub kind: ResourceKind,
 }
 
-/// The guard of a core, as its sessions see it. Every command is judged anyway: this is for requests that need no
-/// command, and for answers that list the rights of the client.
+/// The guard of a core, as its sessions see it. Every command is authorized anyway: this is for
+/// requests that need no command, and for answers that list the rights of the client.
 pub trait Authorizer: std::fmt::Debug {
     /// A connection has logged in, or has renewed its login. It is closed if its user has too many connections.
     fn enter(&self, now: Now, connection: ConnectionId, principal: Arc<Principal>);
@@ -256,14 +256,14 @@ pub trait Authorizer: std::fmt::Debug {
     ) -> Result<(), Denied>;
 }
 
-/// What the operator configures about rights.
+/// Authorization settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// Whether rights are judged at all: some listener has logins.
+    /// Whether authorization is on: some listener has logins.
     pub is_enforced: bool,
     /// `super-users`: names of users who may do everything.
     pub super_users: Vec<String>,
-    /// `acl.allow-if-none`: everybody may use a resource that no entry names.
+    /// `acl.allow-if-none`: any principal may use a resource that no entry names.
     pub allows_if_none: bool,
 }
 

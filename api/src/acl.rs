@@ -34,7 +34,7 @@ numbered! {
 numbered! {
     /// The effect of an entry.
     pub enum Permission {
-        /// It refuses, whatever other entries allow.
+        /// Denies, even if other entries allow.
         Deny = 2 "DENY",
         /// It allows.
         Allow = 3 "ALLOW",
@@ -75,7 +75,7 @@ impl Acl {
         }
     }
 
-    /// Reads a `*` at the end of the name as people mean it: `ticks.*` is the prefix `ticks.`.
+    /// Interprets a trailing `*` as a prefix: `ticks.*` is the prefix `ticks.`.
     #[must_use]
     pub fn with_star_as_prefix(mut self) -> Self {
         if self.name.len() > 1 && self.name.ends_with('*') {
@@ -111,7 +111,7 @@ impl Acl {
         }
     }
 
-    /// Its resources as people read them: `topic:ticks.*`.
+    /// Its resources for display: `topic:ticks.*`.
     #[must_use]
     pub fn resources(&self) -> String {
         match (self.kind, self.pattern) {
@@ -237,7 +237,7 @@ impl fmt::Display for AclFilter {
     }
 }
 
-/// Everything that can be asked about ACLs.
+/// ACL commands.
 #[derive(Debug)]
 pub enum AclCommand {
     /// Reply: [`AclReply::Described`].
@@ -248,7 +248,7 @@ pub enum AclCommand {
     Delete(Vec<AclFilter>),
 }
 
-/// Everything that can be answered about ACLs.
+/// Replies to ACL commands.
 #[derive(Debug)]
 pub enum AclReply {
     /// To `Describe`, ordered by resource.

@@ -1,4 +1,4 @@
-//! Who did what, from where, with which result.
+//! Audit events: principal, action, address and result.
 //!
 //! Owns: [`AuditEvent`], [`AuditCommand`] and [`AuditReply`].
 //! Never: carries a secret (V6).
@@ -17,24 +17,24 @@ pub const AUDIT_TOPIC: &str = "__audit";
 /// The read-only config of that topic which shows the newest signed head of the metadata.
 pub const HEAD_CONFIG: &str = "rapidmq.audit.head";
 
-/// One thing that happened.
+/// One audited event.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AuditEvent {
-    /// Who, such as `User:anna`; empty if nobody was named.
+    /// The principal, such as `User:anna`; empty if none was named.
     pub principal: String,
-    /// From where.
+    /// The client's address.
     pub address: IpAddr,
-    /// What was done, such as `LOGIN` or `WRITE`.
+    /// The action, such as `LOGIN` or `WRITE`.
     pub action: &'static str,
-    /// To what, such as `topic:orders`.
+    /// The resource, such as `topic:orders`.
     pub resource: String,
-    /// How it ended.
+    /// The result.
     pub result: AuditResult,
     /// The entry or the reason that decided.
     pub rule: String,
 }
 
-/// How something ended.
+/// The result of an audited action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AuditResult {
     /// It was allowed. A change was made, unless `Failed` follows.
@@ -62,18 +62,18 @@ impl AuditResult {
 pub struct AuditEntry {
     /// The event.
     pub event: AuditEvent,
-    /// What a change sets; may be empty.
+    /// The values that a change sets; may be empty.
     pub detail: String,
-    /// When it happened first.
+    /// Time of the first occurrence.
     pub time: Timestamp,
     /// How often it happened within a second.
     pub count: u64,
 }
 
-/// What parts of the broker ask of the audit log. No client may ask it.
+/// Internal commands for the audit log. Clients may not send them.
 #[derive(Debug)]
 pub enum AuditCommand {
-    /// Takes events of a thread beside the cores.  Reply: [`AuditReply::Recorded`].
+    /// Records events from a guest thread.  Reply: [`AuditReply::Recorded`].
     Record(Vec<AuditEvent>),
     /// Appends to the chain.  Reply: [`AuditReply::Appended`].
     Append {
@@ -84,7 +84,7 @@ pub enum AuditCommand {
     },
 }
 
-/// What the audit log answers.
+/// Replies to audit commands.
 #[derive(Debug)]
 pub enum AuditReply {
     /// To `Record`: the events are written within a second.
@@ -93,7 +93,7 @@ pub enum AuditReply {
     Appended(Result<(), AuditError>),
 }
 
-/// Why the audit log takes nothing.
+/// Why the audit log refuses events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuditError {
     /// The end of the chain is being read.
@@ -108,7 +108,7 @@ pub enum AuditError {
 }
 
 impl AuditCommand {
-    /// Where it is carried out.
+    /// Where the command runs.
     #[must_use]
     pub const fn route(&self) -> Route<'_> {
         match self {

@@ -1,4 +1,4 @@
-//! Metadata as it is now, for whoever stands beside the data cores.
+//! Current metadata for threads other than the data cores.
 //!
 //! Owns: [`Catalogue`].
 //! Never: asks a data core: a list of ten thousand topics must cost them nothing.
@@ -12,7 +12,7 @@ use crate::metadata::{BrokerEndpoint, TopicKey, TopicView};
 
 /// The cluster's topics and brokers at one moment. `broker::metadata::Image` implements it.
 pub trait Catalogue: Send + Sync {
-    /// At most `count` topics in name order, from the first behind `name` on; all of them are behind the empty name.
+    /// Up to `count` topics after `name`, in name order. The empty name starts at the beginning.
     fn topics_after(&self, name: &str, count: usize) -> Vec<TopicView>;
 
     /// One topic.

@@ -1,9 +1,9 @@
-//! What can be asked about the cluster as a whole, and what is answered.
+//! Cluster-wide commands and replies.
 //!
-//! Owns: [`ClusterCommand`] and [`ClusterReply`], and who votes on metadata.
+//! Owns: [`ClusterCommand`] and [`ClusterReply`], and the view of the metadata quorum.
 //! Never: names a topic; `topic` does.
-//! Invariants: what is said of the quorum was true on the control core when it answered.
-//! Source: docs/design/kafka.md#administration, docs/design/kafka.md#newer-protocols; KIP-595, KIP-714.
+//! Invariants: the quorum view was current on the control core when it answered.
+//! Source: kafka.md 1.4, 4.15; KIP-595, KIP-714.
 
 use std::net::SocketAddr;
 
@@ -12,25 +12,25 @@ use model::ids::BrokerId;
 use crate::error::MetadataError;
 use crate::metadata::BrokerEndpoint;
 
-/// Everything that can be asked about the cluster.
+/// Cluster commands.
 #[derive(Debug)]
 pub enum ClusterCommand {
-    /// Who votes on metadata, and how far each is.  Reply: [`ClusterReply::Quorum`].
+    /// Describes the metadata voters and their progress.  Reply: [`ClusterReply::Quorum`].
     Quorum,
     /// Which of its metrics a client is to send.  Reply: [`ClusterReply::Telemetry`].
     Telemetry(TelemetryClient),
 }
 
-/// Everything that can be answered about the cluster.
+/// Replies to cluster commands.
 #[derive(Debug)]
 pub enum ClusterReply {
-    /// To `Quorum`, with where the registered brokers are reached.
+    /// To `Quorum`, with the addresses of the registered brokers.
     Quorum(Result<(QuorumView, Vec<BrokerEndpoint>), MetadataError>),
     /// To `Telemetry`.
     Telemetry(Result<TelemetryPlan, MetadataError>),
 }
 
-/// A client as subscriptions to its metrics see it.
+/// The client attributes that telemetry subscriptions match.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TelemetryClient {
     /// Its instance id; `None` if it has none yet.
@@ -41,40 +41,40 @@ pub struct TelemetryClient {
     pub software_name: String,
     /// The version of its software; empty if it did not say.
     pub software_version: String,
-    /// Where it is.
+    /// Its address.
     pub address: SocketAddr,
 }
 
-/// What a client is to send.
+/// The metrics that a client should push.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TelemetryPlan {
     /// The client's instance id: its own, or a new one.
     pub instance: [u8; 16],
-    /// Beginnings of the names of wanted metrics, in order; `*` alone for all, none if nobody wants any.
+    /// Sorted prefixes of the requested metrics; `*` alone means all, and empty means none.
     pub metrics: Vec<String>,
     /// Time between two pushes, ms.
     pub interval_ms: u32,
 }
 
-/// The voters of the metadata log and where they are in it.
+/// The voters of the metadata log and their progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumView {
-    /// Who leads; `None` during an election.
+    /// The leader; `None` during an election.
     pub leader: Option<BrokerId>,
     /// Its term.
     pub term: u64,
     /// Index after the last entry that is committed.
     pub committed: u64,
-    /// Those who vote, by id.
+    /// The voters, by id.
     pub voters: Vec<QuorumMember>,
-    /// Those who only follow, by id.
+    /// The observers, by id.
     pub observers: Vec<QuorumMember>,
 }
 
-/// One who has the metadata log.
+/// A replica of the metadata log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuorumMember {
-    /// Who.
+    /// The broker.
     pub broker: BrokerId,
     /// Index after the last entry that it is known to have.
     pub log_end: u64,

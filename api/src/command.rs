@@ -1,6 +1,6 @@
-//! What can be asked of the broker.
+//! The broker's commands.
 //!
-//! Owns: [`Command`], one family per thing that is asked, and where each must be carried out ([`Route`]).
+//! Owns: [`Command`], its families, and their routing ([`Route`]).
 //! Never: borrows from a connection's buffer: commands cross cores.
 //! Invariants: each command names at most one partition or one group; front ends split and gather.
 //! Source: docs/design/runtime.md#contracts, ARCHITECTURE.md#produce.
@@ -15,10 +15,10 @@ use crate::{
     TopicCommand, TransactionCommand,
 };
 
-/// Everything that can be asked. Each family has its own replies and knows how it is refused.
+/// Any command. Each family has its own replies and errors.
 #[derive(Debug)]
 pub enum Command {
-    /// Of one partition.
+    /// For one partition.
     Partition(PartitionCommand),
     /// About topics.
     Topic(TopicCommand),
@@ -26,11 +26,11 @@ pub enum Command {
     Cluster(ClusterCommand),
     /// About configuration.
     Config(ConfigCommand),
-    /// Of one group.
+    /// For one group.
     Group(GroupCommand),
     /// About coordinators.
     Coordinator(CoordinatorCommand),
-    /// Of one transactional id.
+    /// For one transactional id.
     Transaction(TransactionCommand),
     /// By a producer, about no topic.
     Producer(ProducerCommand),
@@ -38,7 +38,7 @@ pub enum Command {
     Survey(SurveyCommand),
     /// About quotas.
     Quota(QuotaCommand),
-    /// Who somebody is.
+    /// Authentication.
     Login(LoginCommand),
     /// About ACLs.
     Acl(AclCommand),
@@ -49,7 +49,7 @@ pub enum Command {
 /// Where a command must be carried out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route<'a> {
-    /// Any shard: the one that has it.
+    /// The shard that received the command.
     Here,
     /// The owner of this partition.
     Partition(&'a TopicKey, PartitionId),
@@ -59,13 +59,13 @@ pub enum Route<'a> {
     Transaction(&'a str),
     /// This shard.
     Shard(ShardId),
-    /// The shard that this number falls to.
+    /// The shard that this number maps to.
     Key(u64),
 }
 
 impl Command {
-    /// The reply that refuses it as a whole, with the error of its family. `None` for a call back, which has no reply,
-    /// and for a description of topics, which is always answered.
+    /// The reply that refuses it as a whole, with the error of its family. `None` for a
+    /// cancellation, which has no reply, and for a description of topics, which is always answered.
     #[must_use]
     pub fn refused(
         self,

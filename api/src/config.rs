@@ -1,4 +1,4 @@
-//! What can be asked about configuration, and what is answered.
+//! Configuration commands and replies.
 //!
 //! Owns: [`ConfigCommand`] and [`ConfigReply`].
 //! Never: knows a key or its values; `broker::metadata` does.
@@ -8,7 +8,7 @@
 use crate::error::MetadataError;
 use crate::metadata::{ConfigChange, ConfigEntry, ConfigResource};
 
-/// Everything that can be asked about configuration.
+/// Configuration commands.
 #[derive(Debug)]
 pub enum ConfigCommand {
     /// Reply: [`ConfigReply::Described`].
@@ -16,7 +16,7 @@ pub enum ConfigCommand {
         /// (resource, keys; `None` for all).
         resources: Vec<(ConfigResource, Option<Vec<String>>)>,
     },
-    /// Groups and subscriptions for which something is set.  Reply: [`ConfigReply::Listed`].
+    /// Lists groups and subscriptions that have overrides.  Reply: [`ConfigReply::Listed`].
     List,
     /// Reply: [`ConfigReply::Altered`].
     Alter {
@@ -27,7 +27,7 @@ pub enum ConfigCommand {
     },
 }
 
-/// Everything that can be answered about configuration.
+/// Replies to configuration commands.
 #[derive(Debug)]
 pub enum ConfigReply {
     /// To `Describe`.

@@ -1,8 +1,8 @@
-//! What can be asked about coordinators, and what is answered.
+//! Coordinator commands and replies.
 //!
-//! Owns: [`CoordinatorCommand`] and [`CoordinatorReply`]: where a group or a transaction is looked after, and which ones a core
-//! looks after.
-//! Never: names what happens inside a group; `group` does.
+//! Owns: [`CoordinatorCommand`] and [`CoordinatorReply`]: finding a coordinator, and listing a
+//! core's groups and transactions.
+//! Never: defines a group's own commands; `group` does.
 //! Invariants: none.
 //! Source: docs/design/kafka.md#classic-groups.
 
@@ -14,16 +14,16 @@ use crate::group::GroupListing;
 use crate::metadata::BrokerEndpoint;
 use crate::transaction::TransactionListing;
 
-/// Everything that can be asked about coordinators.
+/// Coordinator commands.
 #[derive(Debug)]
 pub enum CoordinatorCommand {
-    /// Where a group's coordinator is.  Reply: [`CoordinatorReply::Found`].
+    /// Finds a group's coordinator.  Reply: [`CoordinatorReply::Found`].
     Find {
         /// Group id.
         group: String,
     },
-    /// Where a transactional id's coordinator is; makes the topic for its state if there is none.
-    /// Reply: [`CoordinatorReply::Found`].
+    /// Finds a transactional id's coordinator, creating the state topic if needed. Reply:
+    /// [`CoordinatorReply::Found`].
     FindTransaction {
         /// Transactional id.
         id: String,
@@ -40,7 +40,7 @@ pub enum CoordinatorCommand {
     },
 }
 
-/// Everything that can be answered about coordinators.
+/// Replies to coordinator commands.
 #[derive(Debug)]
 pub enum CoordinatorReply {
     /// To `Find`.
@@ -52,7 +52,7 @@ pub enum CoordinatorReply {
 }
 
 impl CoordinatorCommand {
-    /// Where it is carried out.
+    /// Where the command runs.
     #[must_use]
     pub const fn route(&self) -> Route<'_> {
         match self {

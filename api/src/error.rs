@@ -16,7 +16,7 @@ use crate::audit::AuditError;
 pub enum Class {
     /// The caller lacks a right.
     Denied,
-    /// Try again later, as it is.
+    /// Retry later without changes.
     Retry,
     /// Refresh metadata and try again.
     Refresh,
@@ -86,7 +86,7 @@ impl PartitionError {
     }
 }
 
-/// Faulty records of one batch that are named at most; a client needs the first few to see its mistake.
+/// Maximum number of faulty records named per batch. The first few show a client its mistake.
 pub const FAULTY_RECORDS_MAX: usize = 1_000;
 
 /// Why an append was refused. Nothing was written unless the variant says so.
@@ -121,9 +121,10 @@ pub enum AppendError {
     /// Timestamp outside `message.timestamp.before/after.max.ms`.
     #[error("timestamp {timestamp} is outside the range the topic accepts")]
     InvalidTimestamp {
-        /// The one that is farthest off, ms.
+        /// The timestamp farthest out of range, in ms.
         timestamp: i64,
-        /// Records outside the range, the first [`FAULTY_RECORDS_MAX`]; empty if only the header was judged.
+        /// Records outside the range, the first [`FAULTY_RECORDS_MAX`]; empty if only the header
+        /// was checked.
         records: Vec<u32>,
     },
     /// Producer sequence is neither next nor a known duplicate.  spec: docs/design/kafka.md#idempotence
@@ -137,7 +138,7 @@ pub enum AppendError {
     /// A newer epoch of this producer id exists.
     #[error("producer epoch is fenced")]
     ProducerFenced,
-    /// The producer's transaction does not take it.
+    /// The producer's transaction rejects the batch.
     #[error(transparent)]
     Transaction(#[from] TransactionError),
     /// Clients may not write to internal topics.
@@ -203,10 +204,10 @@ pub enum MetadataError {
     /// The name breaks the rules of docs/design/kafka.md#topics or collides with another.
     #[error("invalid topic name: {0}")]
     InvalidTopic(String),
-    /// It exists.
+    /// The topic already exists.
     #[error("topic {0} already exists")]
     TopicExists(String),
-    /// It does not.
+    /// The topic does not exist.
     #[error("topic does not exist")]
     UnknownTopic,
     /// No topic with that id.
@@ -254,7 +255,7 @@ pub enum MetadataError {
     /// The change was not made, because the audit log must have it first.
     #[error(transparent)]
     NotAudited(AuditError),
-    /// The metadata log finds no room on its device; nothing was changed.
+    /// The metadata log is out of disk space; nothing was changed.
     #[error("the disk is full: metadata cannot be changed until space is freed")]
     NoRoom,
 }
@@ -304,7 +305,7 @@ pub enum GroupError {
     /// The static member's instance id is used by another member id.
     #[error("fenced instance id")]
     FencedInstance,
-    /// The member's epoch is not its own: it must give up its partitions and join again.  spec: KIP-848
+    /// The member's epoch is wrong: it must give up its partitions and join again.  spec: KIP-848
     #[error(
         "the member epoch is not the one that the coordinator knows: give up all partitions and join again"
     )]
@@ -361,12 +362,12 @@ pub enum GroupError {
     /// A transaction that is not decided has committed another offset.
     #[error("a transaction that is not decided commits an offset there")]
     Unstable,
-    /// The commit is part of a transaction that does not take it.
+    /// The commit is part of a transaction that rejects it.
     #[error(transparent)]
     Transaction(#[from] TransactionError),
 }
 
-/// Why a transaction does not do what is asked.  spec: docs/design/kafka.md#transactions
+/// Why a transaction command failed.  spec: kafka.md 4.10
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransactionError {
     /// The caller lacks a right.
@@ -384,7 +385,7 @@ pub enum TransactionError {
     /// Zero, negative or above `transaction.max.timeout.ms`.
     #[error("the transaction timeout is zero, negative or above transaction.max.timeout.ms")]
     InvalidTimeout,
-    /// The transactional id is empty, or longer than can be written down.
+    /// The transactional id is empty, or too long to store.
     #[error("the transactional id is empty or too long")]
     InvalidId,
     /// The transactional id is unknown.
@@ -396,16 +397,16 @@ pub enum TransactionError {
     /// A newer producer has the transactional id.
     #[error("a newer producer with the same transactional id has taken over")]
     Fenced,
-    /// The last transaction is not written everywhere yet.
+    /// The markers of the last transaction are still being written.
     #[error("the previous transaction is still being completed")]
     Ending,
-    /// The transaction is not in a state for this.
+    /// The transaction's state does not allow the command.
     #[error("the transaction is not in a state that allows this")]
     InvalidState,
     /// The partition is in no open transaction of this producer.
     #[error("the partition is in no open transaction of this producer")]
     NotMember,
-    /// There are as many as can be remembered.
+    /// The limit of tracked transactions is reached.
     #[error("there are as many transactions as this broker remembers")]
     TooMany,
 }

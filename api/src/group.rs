@@ -1,4 +1,4 @@
-//! What can be asked of one consumer group, and what it answers.
+//! Commands and replies of one consumer group.
 //!
 //! Owns: [`GroupCommand`] and [`GroupReply`]: the requests of all protocols, commit, fetch and the describing commands.
 //! Never: interprets subscription or assignment bytes.
@@ -19,7 +19,7 @@ use crate::transaction::{Identity, Membership};
 use consumer::{Beat, Beaten, ReadersView};
 use streams::{StreamsBeat, StreamsBeaten, StreamsRefused, StreamsView};
 
-/// Everything that can be asked of a group.
+/// Group commands.
 #[derive(Debug)]
 pub enum GroupCommand {
     /// Reply: [`GroupReply::Joined`], possibly minutes later.
@@ -52,7 +52,7 @@ pub enum GroupCommand {
     DeleteOffsets {
         /// Group id.
         group: String,
-        /// Which.
+        /// The partitions.
         partitions: Vec<(TopicKey, PartitionId)>,
     },
 }
@@ -60,7 +60,7 @@ pub enum GroupCommand {
 /// One outcome per partition, in the order asked for.
 pub type PerPartition = Vec<(TopicKey, PartitionId, Result<(), GroupError>)>;
 
-/// Everything that a group can answer.
+/// Replies to group commands.
 #[derive(Debug)]
 pub enum GroupReply {
     /// To `Join`.
@@ -183,7 +183,7 @@ pub struct Joined {
 pub struct JoinRefused {
     /// Why.
     pub error: GroupError,
-    /// The id to join with, or what the request had.
+    /// The id to join with, or the id from the request.
     pub member: String,
 }
 
@@ -203,7 +203,7 @@ pub struct MemberKey {
 /// SyncGroup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sync {
-    /// Who.
+    /// The member.
     pub key: MemberKey,
     /// v5: expected protocol type.
     pub protocol_type: Option<String>,
@@ -233,13 +233,13 @@ pub struct Leave {
     pub members: Vec<(String, Option<String>)>,
 }
 
-/// A client's place in a partition, as the client put it.
+/// A position in a partition, as the client committed it.
 ///
-/// Kept and given back unchanged, whatever the numbers are: clients commit marks of their own, such as -1 for "no
-/// position". The broker never reads by them.
+/// Stored and returned unchanged: clients commit their own sentinels, such as -1 for "no position".
+/// The broker never reads at these offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
-    /// Next offset to read, if it is one.
+    /// Next offset to read, or a sentinel.
     pub offset: i64,
     /// Epoch of the last read record, -1 if unknown.
     pub leader_epoch: i32,
@@ -263,7 +263,7 @@ pub struct OffsetToCommit {
     pub topic: TopicKey,
     /// Partition.
     pub partition: PartitionId,
-    /// Where to go on.
+    /// The position to resume from.
     pub position: Position,
     /// Free text; round-trips.
     pub metadata: String,
@@ -272,11 +272,11 @@ pub struct OffsetToCommit {
 /// OffsetCommit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commit {
-    /// Who.
+    /// The member.
     pub key: MemberKey,
-    /// What.
+    /// The offsets to commit.
     pub offsets: Vec<OffsetToCommit>,
-    /// The transaction with which the offsets begin to count.
+    /// The transaction whose commit makes the offsets visible.
     pub transaction: Option<(Membership, Identity)>,
 }
 
@@ -285,18 +285,19 @@ pub struct Commit {
 pub struct CommittedQuery {
     /// Group.
     pub group: String,
-    /// Which; `None` for everything committed.
+    /// The partitions; `None` for everything committed.
     pub partitions: Option<Vec<(TopicKey, PartitionId)>>,
     /// Refuse an offset that an undecided transaction may replace.  spec: KIP-447
     pub requires_stable: bool,
-    /// The member that asks, and its epoch: one that is behind must not go on from an offset.  spec: KIP-848
+    /// The requesting member and its epoch. A stale member must not resume from an offset.  spec:
+    /// KIP-848
     pub member: Option<(String, Option<Generation>)>,
 }
 
 /// One committed offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Committed {
-    /// Where to go on; `None` if nothing is committed.
+    /// The position to resume from; `None` if nothing is committed.
     pub position: Option<Position>,
     /// Free text.
     pub metadata: String,
@@ -379,10 +380,10 @@ pub struct GroupView {
     pub streams: Option<Box<StreamsView>>,
 }
 
-/// By which protocol the members of a group share its partitions.
+/// The rebalance protocol of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupKind {
-    /// One of them assigns.
+    /// The group's leader assigns.
     Classic,
     /// The broker assigns.  spec: KIP-848
     Consumer,

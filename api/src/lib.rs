@@ -1,4 +1,4 @@
-//! The door: one alphabet for every front end (A5).
+//! The interface between all front ends and the core (A5).
 //!
 //! Owns: commands, replies, per-operation errors, the contract of a protocol session.
 //! Never: knows a wire format, a file or a ring.
@@ -65,7 +65,7 @@ pub use transaction::{TransactionCommand, TransactionReply};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// Who asks: a connection, on the core that owns it. Whatever it may do is judged by this.
+/// The sender of a command: a connection on its owning core. Authorization is based on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Caller {
     /// The shard that owns the connection.
@@ -74,10 +74,10 @@ pub struct Caller {
     pub connection: model::ids::ConnectionId,
 }
 
-/// Who asked for a command, and where its reply must go.
+/// The sender of a command and the destination of its reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Origin {
-    /// Who asked.
+    /// The sender.
     pub caller: Caller,
     /// The command's ticket on that connection.
     pub ticket: Ticket,

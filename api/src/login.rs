@@ -1,9 +1,10 @@
 //! Logins and users.
 //!
-//! Owns: the steps of a login, and what an administrator can ask about users.
+//! Owns: login steps and user administration commands.
 //! Never: carries a password in the clear beyond the step that checks it.
-//! Invariants: front ends pass tokens on and do not read them; a refusal says nothing of its reason.
-//! Source: docs/design/security.md#authentication; docs/design/security.md#authentication.
+//! Invariants: front ends pass tokens on and do not read them; a refusal does not reveal its
+//! reason.
+//! Source: security.md section 5; kafka.md 4.11.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,21 +18,21 @@ use crate::session::{Job, Parcel};
 use crate::token::{Asker, TokenError, TokenReply, TokenRequest};
 use crate::{Route, Secret};
 
-/// How somebody proves who he is.
+/// A SASL mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mechanism {
-    /// User and password in one token; only where nobody else can read it.
+    /// User and password in one token; requires a confidential channel.
     Plain,
     /// SCRAM with SHA-256.
     ScramSha256,
     /// SCRAM with SHA-512.
     ScramSha512,
-    /// A token of an identity provider, or an access token; only where nobody else can read it.
+    /// A token of an identity provider, or an access token; requires a confidential channel.
     OAuthBearer,
 }
 
 impl Mechanism {
-    /// Every one.
+    /// All mechanisms.
     pub const ALL: [Self; 4] = [
         Self::Plain,
         Self::ScramSha256,
@@ -56,37 +57,37 @@ impl Mechanism {
         }
     }
 
-    /// The one of this name.
+    /// The mechanism with this name.
     #[must_use]
     pub fn find(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|one| one.name() == name)
     }
 }
 
-/// What can be asked.
+/// Login and user commands.
 #[derive(Debug)]
 pub enum LoginCommand {
     /// One step of a login.  Reply: [`LoginReply::Step`].
     Step {
         /// The address of the client; the same in every step.
         address: IpAddr,
-        /// What is to be judged.
+        /// The input to check.
         input: LoginInput,
     },
     /// These users, or all.  Reply: [`LoginReply::Users`].
     Users(Option<Vec<String>>),
     /// Change credentials.  Reply: [`LoginReply::Altered`].
     Alter(Vec<CredentialChange>),
-    /// About access tokens; made by `LoginCommand::from`.  Reply: [`LoginReply::Tokens`].
+    /// An access token request; made by `LoginCommand::from`.  Reply: [`LoginReply::Tokens`].
     Tokens {
-        /// What is asked.
+        /// The request.
         request: Box<TokenRequest>,
         /// The guard fills this in. A request without it is refused (V8).
         asker: Option<Asker>,
     },
 }
 
-/// What a front end brings to one step of a login.
+/// The input of one login step.
 #[derive(Debug)]
 pub enum LoginInput {
     /// The first message of a SASL mechanism.
@@ -101,12 +102,12 @@ pub enum LoginInput {
     Resume(Parcel),
 }
 
-/// What is answered.
+/// Replies to login and user commands.
 #[derive(Debug)]
 pub enum LoginReply {
     /// To `Step`.
     Step(LoginStep),
-    /// To `Users`: those that there are, by name.
+    /// To `Users`: the existing users, by name.
     Users(Vec<UserView>),
     /// To `Alter`: one result per change.
     Altered(Vec<Result<(), MetadataError>>),
@@ -114,17 +115,18 @@ pub enum LoginReply {
     Tokens(Result<TokenReply, TokenError>),
 }
 
-/// How a login goes on.
+/// The next step of a login.
 #[derive(Debug)]
 pub enum LoginStep {
-    /// The client is to answer this.
+    /// The client must answer this challenge.
     Challenge {
         /// For the client.
         token: Secret,
         /// For the next step.
         exchange: Parcel,
     },
-    /// The check takes long. The job runs elsewhere, and its result comes back as [`LoginInput::Resume`].
+    /// The check is slow. The job runs elsewhere, and its result comes back as
+    /// [`LoginInput::Resume`].
     Work(Job),
     /// The attempt must wait for its turn. All waits of one login take five seconds at most.
     Wait {
@@ -144,41 +146,42 @@ pub enum LoginStep {
     },
     /// The client is not logged in. The broker has counted and audited that.
     Refused {
-        /// The answer is held back this long, so that its time does not tell the reason.
+        /// Delay of the response, so that timing does not reveal the reason.
         delay: Duration,
-        /// Set if the proof was not looked at, because too many wrong ones came before it.
+        /// Set if the credential was not checked because of too many earlier failures.
         retry_after: Option<Duration>,
     },
-    /// The broker cannot judge now. The client should try again, and must not be told that its proof is wrong.
+    /// The broker cannot check credentials now. The client should try again, and must not be told
+    /// that its credential is wrong.
     Unavailable,
 }
 
-/// A user, as far as anybody may know.
+/// A user, without secrets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserView {
     /// Name.
     pub name: String,
-    /// For which mechanisms there is a password, and how often it was hashed.
+    /// The mechanisms that have a password, with their iteration counts.
     pub credentials: Vec<(Mechanism, u32)>,
 }
 
-/// Changes what one user logs in with.
+/// A change to one user's credential.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CredentialChange {
-    /// Who. One that is unknown is made.
+    /// The user, which is created if it does not exist.
     pub user: String,
     /// For which mechanism.
     pub mechanism: Mechanism,
-    /// `None` removes it, and the user with the last one.
+    /// `None` removes the credential. Removing the last one removes the user.
     pub credential: Option<Credential>,
 }
 
-/// A password that was hashed by whoever chose it.
+/// A password that the client has already hashed.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credential {
-    /// How often.
+    /// The iteration count.
     pub iterations: u32,
-    /// With what.
+    /// The salt.
     pub salt: Bytes,
     /// The result.
     pub salted_password: Bytes,
@@ -213,7 +216,7 @@ impl From<TokenRequest> for LoginCommand {
 }
 
 impl LoginCommand {
-    /// One core judges all logins of a network, so its count of wrong guesses is exact.
+    /// One core checks all logins of a network, so its count of failures is exact.
     #[must_use]
     pub fn route(&self) -> Route<'_> {
         match self {

@@ -1,4 +1,4 @@
-//! Metadata commands and what they return.
+//! Metadata commands and their results.
 //!
 //! Owns: descriptions of topics, brokers, configs as front ends see them; which topic names are legal.
 //! Never: holds the metadata itself; `broker::metadata` does.
@@ -77,7 +77,7 @@ pub struct PartitionView {
     pub leader_epoch: LeaderEpoch,
     /// All replicas.
     pub replicas: Vec<BrokerId>,
-    /// Those in sync.
+    /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
 }
 
@@ -118,7 +118,7 @@ pub struct NewTopic {
     pub replication_factor: Option<u16>,
     /// Manual assignment: (partition, replicas); empty for automatic.
     pub assignment: Vec<(PartitionId, Vec<BrokerId>)>,
-    /// Config overrides, the last of a key counts; `None` is no legal value.
+    /// Config overrides. The last value of a key wins; `None` is invalid.
     pub configs: Vec<(String, Option<String>)>,
 }
 
@@ -135,7 +135,7 @@ pub struct CreatedTopic {
     pub configs: Vec<ConfigEntry>,
 }
 
-/// What a config belongs to.
+/// The resource that a config belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConfigResource {
     /// A topic by name.
@@ -229,6 +229,6 @@ pub struct ConfigChange {
     pub resource: ConfigResource,
     /// `true`: unspecified keys return to their default (legacy AlterConfigs).
     pub is_replacement: bool,
-    /// (key, how, value).
+    /// (key, operation, value).
     pub changes: Vec<(String, ConfigOp, Option<String>)>,
 }

@@ -1,9 +1,9 @@
-//! What only the process as a whole knows.
+//! Process-wide state for operators.
 //!
 //! Owns: [`Operator`]; [`Event`], a line of the broker's log as data; [`Setting`]; [`Finding`].
 //! Never: knows how any of it is shown.
-//! Invariants: nothing here waits for a data core or for whoever reads the log.
-//! Source: docs/design/gateway.md#structure, docs/design/gateway.md#health-and-alerts.
+//! Invariants: nothing here waits for a data core or for the log's reader.
+//! Source: gateway.md sections 1 and 7.
 
 use std::io;
 use std::process::Child;
@@ -11,16 +11,16 @@ use std::process::Child;
 use crate::Secret;
 use crate::login::CredentialChange;
 
-/// How much an event matters. More severe is less.
+/// The severity of an event. More severe levels sort first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     /// A human must look.
     Error,
-    /// Something is not as it should be.
+    /// An abnormal condition.
     Warn,
-    /// What happened.
+    /// Normal operation.
     Info,
-    /// For whoever looks for a fault.
+    /// Details for debugging.
     Debug,
     /// Everything.
     Trace,
@@ -36,7 +36,7 @@ impl Level {
         Self::Trace,
     ];
 
-    /// As people write it.
+    /// The level's name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -48,7 +48,7 @@ impl Level {
         }
     }
 
-    /// The level of that name, in whatever case.
+    /// Parses a level name, ignoring case.
     #[must_use]
     pub fn parse(name: &str) -> Option<Self> {
         let mut all = Self::ALL.into_iter();
@@ -74,11 +74,11 @@ pub enum EventValue {
 pub struct Event {
     /// When, milliseconds since 1970.
     pub time_ms: u64,
-    /// How much it matters.
+    /// The severity.
     pub level: Level,
-    /// Which part of the broker says it.
+    /// The component that logged it.
     pub part: &'static str,
-    /// What happened.
+    /// The message.
     pub message: String,
     /// Details, in the order in which they were given.
     pub fields: Vec<(&'static str, EventValue)>,
@@ -89,26 +89,26 @@ pub struct Event {
 pub struct Setting {
     /// As in the configuration file.
     pub name: String,
-    /// What it is; never a secret.
+    /// The current value; never a secret.
     pub value: String,
     /// `default`, `file`, `environment` or `flag`.
     pub source: &'static str,
-    /// What it would be.
+    /// The default value.
     pub default: &'static str,
     /// One sentence.
     pub about: &'static str,
 }
 
-/// What helps or hinders a broker on this machine.
+/// The result of one check of the machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// What was looked at.
+    /// The name of the check.
     pub check: &'static str,
     /// `ok`, `warning` or `blocking`.
     pub verdict: &'static str,
-    /// What was found.
+    /// The observation.
     pub found: String,
-    /// What to do about it.
+    /// The suggested fix.
     pub fix: String,
 }
 
@@ -123,38 +123,40 @@ pub struct Protection {
     pub has_reload_failed: bool,
 }
 
-/// How results are written.
+/// The format of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReportForm {
     /// `steps` and `summary`.
     Json,
     /// Every load in a line.
     Csv,
-    /// A page that needs nothing else.
+    /// A self-contained HTML page.
     Page,
 }
 
-/// What the process tells whoever looks after it.
+/// The process's interface for operator tools.
 pub trait Operator: Send + Sync {
-    /// What was logged since the last call, oldest first; at most `model::limits::http::EVENTS_MAX`, the newest.
+    /// The events logged since the last call, oldest first; at most
+    /// `model::limits::http::EVENTS_MAX`, the newest.
     fn take_events(&self) -> Vec<Event>;
 
-    /// Keeps a text that outlives the process, in place of the one before. May wait for the device.
+    /// Persists a text, replacing the previous one. May block on the disk.
     ///
     /// # Errors
-    /// It is not on the device; the one before holds.
+    /// The write failed; the previous text remains.
     fn keep(&self, text: &str) -> io::Result<()>;
 
-    /// What was kept last. May wait for the device.
+    /// The last persisted text. May block on the disk.
     fn kept(&self) -> Option<String>;
 
-    /// A secret that the operator put where only the broker reads it.
+    /// Reads a secret that the operator stored for the broker.
     ///
     /// # Errors
-    /// There is none of that name; the text says where it is looked for.
+    /// The secret does not exist; the message says where it is expected.
     fn secret(&self, name: &str) -> Result<String, String>;
 
-    /// Hashes a user's password, or a new random one, for every mechanism. Gives the password too. Takes a while.
+    /// Hashes a user's password, or a new random one, for every mechanism. Also returns the
+    /// password. Slow.
     ///
     /// # Errors
     /// The system gives no random bytes.
@@ -170,19 +172,19 @@ pub trait Operator: Send + Sync {
     /// Every key that the broker was started with.
     fn settings(&self) -> Vec<Setting>;
 
-    /// Starts a process that measures the broker at `address` and gives way to everything else. For each load it says a line
-    /// on its standard output.
+    /// Starts a low-priority process that benchmarks the broker at `address`. It prints one line
+    /// per workload.
     ///
     /// # Errors
-    /// The system gives no process; `Unsupported` if the process would need credentials.
+    /// The process cannot be spawned; `Unsupported` if the process would need credentials.
     fn measure(&self, address: &str, arguments: &[String]) -> io::Result<Child>;
 
-    /// What the lines of such a process say together; `price` is that of this machine.
+    /// Builds a report from the benchmark's output. `price` is the price of this machine.
     fn report(&self, lines: &[String], price: Option<f64>, form: ReportForm) -> String;
 
     /// The state of the listeners' protection.
     fn protection(&self) -> Protection;
 
-    /// Log lines that nobody took and that were lost.
+    /// Log lines dropped because the output was not read.
     fn lines_lost(&self) -> u64;
 }

@@ -1,9 +1,9 @@
-//! What can be asked of one partition, and what it answers.
+//! Commands and replies of one partition.
 //!
 //! Owns: [`PartitionCommand`] and [`PartitionReply`]: appends, fetches, lookups, deletion of records.
 //! Never: names more than one partition; front ends split and gather.
-//! Invariants: every command but a call back has one reply of its own kind.
-//! Source: docs/design/runtime.md#contracts, ARCHITECTURE.md#produce.
+//! Invariants: every command but a cancellation has one reply of its own kind.
+//! Source: architecture.md sections 5 and 6.
 
 use bytes::{Bytes, BytesMut};
 use std::collections::BTreeSet;
@@ -20,7 +20,7 @@ use crate::metadata::TopicKey;
 use crate::transaction::{Identity, Membership};
 use crate::{Route, Ticket};
 
-/// Everything that can be asked of a partition.
+/// Partition commands.
 #[derive(Debug)]
 pub enum PartitionCommand {
     /// Append one batch.  Reply: [`PartitionReply::Appended`].
@@ -40,7 +40,7 @@ pub enum PartitionCommand {
     ListOffset(ListOffset),
     /// End of an epoch.  Reply: [`PartitionReply::EpochEnd`].
     EpochEnd(EpochEnd),
-    /// Who wrote lately.  Reply: [`PartitionReply::Producers`].
+    /// List recent producers.  Reply: [`PartitionReply::Producers`].
     Producers {
         /// Topic.
         topic: TopicKey,
@@ -53,7 +53,7 @@ pub enum PartitionCommand {
     EndTransaction(EndTransaction),
 }
 
-/// Everything that a partition can answer.
+/// Replies to partition commands.
 #[derive(Debug)]
 pub enum PartitionReply {
     /// To `Append`.
@@ -73,7 +73,7 @@ pub enum PartitionReply {
 }
 
 impl PartitionCommand {
-    /// Where it is carried out.
+    /// Where the command runs.
     #[must_use]
     pub fn route(&self) -> Route<'_> {
         let (topic, partition) = match self {
@@ -91,7 +91,7 @@ impl PartitionCommand {
         Route::Partition(topic, partition)
     }
 
-    /// The reply that refuses it; `None` for what has no reply.
+    /// The reply that refuses it; `None` for a command without a reply.
     #[must_use]
     pub fn refused(self, error: PartitionError) -> Option<PartitionReply> {
         Some(match self {
@@ -120,12 +120,12 @@ pub enum Acks {
     All,
 }
 
-/// How closely the records of a compressed batch are looked at.  spec: ADR-0014
+/// How thoroughly a compressed batch is validated.  spec: ADR-0014
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scrutiny {
-    /// The header is believed: the producer has proven that it writes them right.
+    /// The header is trusted, because the producer's earlier headers were correct.
     Header,
-    /// They are decompressed, if they have at most so many bytes then, and the header is corrected where it is wrong.
+    /// The records are decompressed up to this size, and a wrong header is corrected.
     Records(usize),
 }
 
@@ -149,12 +149,12 @@ pub struct Append {
     pub acks: Acks,
     /// Exactly one record batch v2, owned, so that it can be stamped in place.
     pub batch: BytesMut,
-    /// What its header says; checked against the bytes by the front end.
+    /// The parsed header, validated by the front end.
     pub info: BatchInfo,
-    /// Bytes its records may decompress to where they must be looked at: the front end's share of a bound per
-    /// request.
+    /// Limit on the decompressed size if the records must be inspected. It is this batch's share of
+    /// a per-request budget.
     pub inspect_bytes_max: usize,
-    /// How closely compressed records are looked at where the topic does not demand it.
+    /// Validation of compressed records if the topic does not require it.
     pub scrutiny: Scrutiny,
     /// The transaction that the producer writes in; partitions of one request share it.
     pub transaction: Option<Arc<Membership>>,
@@ -167,7 +167,7 @@ pub struct EndTransaction {
     pub topic: TopicKey,
     /// Partition.
     pub partition: PartitionId,
-    /// Whose transaction. Older epochs of it are fenced from then on.
+    /// The producer. Its older epochs are fenced from then on.
     pub producer: Identity,
     /// How it ended.
     pub outcome: Outcome,
@@ -222,7 +222,7 @@ pub struct ListOffset {
     pub leader_epoch: Option<LeaderEpoch>,
     /// Visibility.
     pub isolation: Isolation,
-    /// What is asked.
+    /// The offset to look up.
     pub query: OffsetQuery,
 }
 
@@ -246,7 +246,7 @@ pub struct ActiveProducer {
     pub id: ProducerId,
     /// Its newest epoch.
     pub epoch: ProducerEpoch,
-    /// Number of its last record; `None` if it has written none in this epoch.
+    /// Sequence number of its last record; `None` if it has written none in this epoch.
     pub last_sequence: Option<u32>,
     /// When it wrote last, ms since 1970.
     pub last_used_ms: i64,
@@ -267,7 +267,7 @@ pub struct DeleteRecords {
     pub before: Option<Offset>,
 }
 
-/// A batch that is in the log as durably as was asked for.
+/// A batch that reached the requested durability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
     /// Offset of its first record (of the original, for a duplicate).
@@ -276,14 +276,14 @@ pub struct Appended {
     pub log_append_time: Option<i64>,
     /// First readable offset.
     pub log_start: Offset,
-    /// What its header turned out to be.
+    /// The result of validating its header.
     pub header: HeaderFound,
 }
 
-/// What a look at the compressed records of a batch said of its header.  spec: ADR-0014
+/// The result of checking a header against its compressed records.  spec: ADR-0014
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeaderFound {
-    /// Nobody looked, or nothing is compressed.
+    /// Not checked, or not compressed.
     Believed,
     /// It was right.
     Right,
@@ -291,7 +291,7 @@ pub enum HeaderFound {
     Corrected,
 }
 
-/// Memory that records lie in, in order. Most answers are one piece and need no memory of their own for the list.
+/// The buffers that hold the records, in order. The usual single buffer needs no allocation.
 pub type Records = SmallVec<[Bytes; 1]>;
 
 /// Result of reading one partition.
@@ -309,13 +309,13 @@ pub struct Fetched {
     pub log_start: Offset,
     /// The reader's log diverged: (epoch, its end offset here). No records then.
     pub diverging: Option<(LeaderEpoch, Offset)>,
-    /// Aborted transactions with records among these, in the order of their first ones: the reader skips them. Empty unless
-    /// he wants committed records.
+    /// Aborted transactions that overlap these records, sorted by first offset. The consumer skips
+    /// them. Empty unless it reads committed records.
     pub aborted: Vec<(ProducerId, Offset)>,
 }
 
 impl Fetched {
-    /// Takes over the aborted transactions of an answer before this one.
+    /// Merges the aborted transactions of an earlier response.
     pub fn add_aborted(&mut self, before: Option<Result<Self, ReadError>>) {
         if let Some(Ok(before)) = before
             && !before.aborted.is_empty()
@@ -328,17 +328,17 @@ impl Fetched {
     }
 }
 
-/// Tells, batch by batch, what a reader of committed records leaves out.
+/// Decides, batch by batch, which records a read-committed consumer skips.
 #[derive(Clone, Debug)]
 pub struct Uncommitted {
     /// Transactions that begin further on, the next one last.
     ahead: Vec<(ProducerId, Offset)>,
-    /// Producers in the middle of one.
+    /// Producers currently inside an aborted transaction.
     open: BTreeSet<ProducerId>,
 }
 
 impl Uncommitted {
-    /// Of these records.
+    /// A filter for these records.
     #[must_use]
     pub fn of(fetched: &Fetched) -> Self {
         Self {

@@ -1,10 +1,11 @@
-//! What went wrong, in the words that every door uses.
+//! The error catalogue shared by all front ends.
 //!
-//! Owns: the table of problems: code, HTTP status, title, reason, remedy; [`Problem`], one of them as it happened.
+//! Owns: the table of problems: code, HTTP status, title, reason, remedy; [`Problem`], one
+//! occurrence.
 //! Never: changes the meaning of a code from release to release.
-//! Invariants: a code stands once. 1xxx is about the request, 2xxx topics and metadata, 3xxx records, 4xxx groups, 5xxx
-//! storage, 6xxx access, 7xxx the running of the broker.
-//! Source: docs/design/gateway.md#http, RFC 9457, docs/design/interface.md#errors.
+//! Invariants: codes are unique. 1xxx is about the request, 2xxx topics and metadata, 3xxx records,
+//! 4xxx groups, 5xxx storage, 6xxx access, 7xxx operations.
+//! Source: gateway.md section 3, RFC 9457, features.md 3.2 point 6.
 
 mod errors;
 #[cfg(test)]
@@ -13,15 +14,15 @@ mod tests;
 /// A row of the table.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Kind {
-    /// `RMQ-1001`: what people search for and programs compare.
+    /// A stable code such as `RMQ-1001`.
     pub code: &'static str,
     /// Status of the HTTP answer.
     pub status: u16,
     /// The problem in a few words.
     pub title: &'static str,
-    /// Why this happens.
+    /// The cause.
     pub why: &'static str,
-    /// What to do about it.
+    /// The remedy.
     pub fix: &'static str,
 }
 
@@ -41,7 +42,7 @@ macro_rules! problems {
 }
 
 problems! {
-    /// A parameter has a value that is none.
+    /// A parameter has an invalid value.
     BAD_PARAMETER = "RMQ-1001" 400 "a parameter is not understood",
         "its value has another form than the one that is expected here",
         "docs/http.md lists the parameters of each path with examples";
@@ -57,7 +58,7 @@ problems! {
     BODY_TOO_LARGE = "RMQ-1004" 413 "the body is too large",
         "nothing that is served here takes a body of this size",
         "send the request without a body";
-    /// Something else than HTTP came to the HTTP port.
+    /// The HTTP port received another protocol.
     NOT_HTTP = "RMQ-1005" 400 "this port speaks HTTP without TLS",
         "the connection began as another protocol does",
         "open http:// addresses here; Kafka clients use the port of kafka-listen";
@@ -65,7 +66,7 @@ problems! {
     HEAD_TOO_LARGE = "RMQ-1006" 431 "the headers are too large",
         "the address, the cookies or other headers of the request are longer than this port reads",
         "leave out what is not needed; browsers send cookies of every program on this host name";
-    /// The body has another form than the one that is expected.
+    /// The body is malformed.
     BAD_BODY = "RMQ-1007" 400 "the body is not understood",
         "it is no JSON, or a field is missing, misspelt or of another kind",
         "docs/http.md shows the body of each path";
@@ -77,7 +78,7 @@ problems! {
     INVALID_TOPIC = "RMQ-2001" 400 "a topic cannot have this name",
         "names have 1 to 249 letters, digits, dots, dashes and underscores, and differ in more than dots and underscores",
         "choose another name";
-    /// It is there already.
+    /// The topic already exists.
     TOPIC_EXISTS = "RMQ-2002" 409 "the topic exists",
         "names are unique",
         "use the topic that is there, or another name";
@@ -85,7 +86,7 @@ problems! {
     UNKNOWN_TOPIC = "RMQ-2003" 404 "there is no such topic",
         "it was never created, or was deleted",
         "GET /v1/topics lists those that there are";
-    /// A partition count that cannot be.
+    /// The partition count is invalid.
     INVALID_PARTITIONS = "RMQ-2004" 409 "the topic cannot have so many partitions",
         "partitions are added, never removed, and their number has a bound",
         "give the new total, above the present one";
@@ -117,7 +118,7 @@ problems! {
     UNKNOWN_PARTITION = "RMQ-3001" 404 "there is no such partition",
         "the topic has fewer, or does not exist",
         "GET /v1/topics/NAME/partitions lists them";
-    /// Nobody leads the partition here now.
+    /// This broker does not lead the partition now.
     NOT_LEADER = "RMQ-3002" 503 "the partition is not served here now",
         "it moves, or the broker starts or stops",
         "try again in a moment";
@@ -125,7 +126,7 @@ problems! {
     TOO_LARGE = "RMQ-3003" 413 "the records are too large",
         "together they exceed max.message.bytes or a segment of the topic",
         "send fewer at a time, or raise max.message.bytes of the topic";
-    /// An offset that is not there.
+    /// The offset is out of range.
     OUT_OF_RANGE = "RMQ-3004" 404 "there are no records at this offset",
         "retention went past it, or it was not written yet",
         "read from=start, or from an offset between start and end of the partition";
@@ -141,7 +142,7 @@ problems! {
     KEEPS_RECORDS = "RMQ-3007" 409 "the topic keeps its records",
         "its cleanup.policy is compact: the newest record of each key stays",
         "write a record without a value for each key that shall go, or add delete to cleanup.policy";
-    /// The coordinator reads its log.
+    /// The coordinator is loading its log.
     GROUP_LOADING = "RMQ-4001" 503 "groups are being read",
         "the broker started a moment ago",
         "try again in a moment";
@@ -149,11 +150,11 @@ problems! {
     UNKNOWN_GROUP = "RMQ-4002" 404 "there is no such group",
         "nobody joined it or committed under this name, or its offsets expired",
         "GET /v1/groups lists those that there are";
-    /// It has members.
+    /// The group has members.
     GROUP_HAS_MEMBERS = "RMQ-4003" 409 "the group has members",
         "they would overwrite the change with what they commit next",
         "stop the consumers of the group first";
-    /// What a group refuses for other reasons.
+    /// Any other group error.
     GROUP_REFUSED = "RMQ-4004" 409 "the group does not take this",
         "its state or its bounds forbid it",
         "look at the group: GET /v1/groups/NAME";
@@ -165,11 +166,11 @@ problems! {
     STORAGE = "RMQ-5002" 500 "the storage failed",
         "the device reported an error",
         "look at the log: GET /v1/events?level=error";
-    /// The request was made for a name that this broker does not know as its own.
+    /// The request's host name is not one of this broker's.
     FOREIGN_HOST = "RMQ-6001" 403 "this host name is not one of the broker",
         "a page of another site may have sent the browser here under a name of its own",
         "use the address or localhost, or add the name to http.hosts";
-    /// A page of another site wants to change something.
+    /// A cross-site request tried to change state.
     FOREIGN_PAGE = "RMQ-6002" 403 "a page of another site may not do this",
         "a browser sent the request for a page that is not from here",
         "do it on the broker's own page or with a program that is no browser";
@@ -177,7 +178,7 @@ problems! {
     DENIED = "RMQ-6003" 403 "the user may not do this",
         "no role and no ACL allows it, or an ACL denies it",
         "ask an administrator; the verb acl why shows the entry that decides";
-    /// The request has no login that holds.
+    /// The request has no valid login.
     LOGIN_NEEDED = "RMQ-6010" 401 "a login is needed",
         "this broker answers only users that it knows",
         "send a password (curl -u NAME; rapidmq --as NAME --password-file FILE), a bearer token or a client certificate";
@@ -185,7 +186,7 @@ problems! {
     LOGIN_REFUSED = "RMQ-6011" 401 "the login was refused",
         "the broker does not tell which part is wrong; its audit log does",
         "check the user name and the password, or get a new token";
-    /// The budget of guesses is spent.
+    /// Too many logins have failed.
     TOO_MANY_LOGINS = "RMQ-6012" 429 "too many logins have failed",
         "the broker slows guessing down, and did not check this attempt",
         "wait, and stop the clients at this address that use a wrong password";
@@ -205,7 +206,7 @@ problems! {
     STARTING = "RMQ-7001" 503 "the broker is starting",
         "it still reads what the last run left",
         "try again; /health/startup says how far it is";
-    /// All connections that the HTTP port gives are taken.
+    /// The HTTP connection limit is reached.
     TOO_MANY_CONNECTIONS = "RMQ-7002" 503 "too many HTTP connections",
         "as many connections are open as this port gives",
         "close some; one that is idle goes by itself after ten seconds";
@@ -221,7 +222,7 @@ problems! {
     NO_SUCH_CHANGE = "RMQ-7005" 404 "there is no such change",
         "the newest hundred since the start are remembered",
         "GET /v1/changes lists them";
-    /// Nothing can take it back.
+    /// The change cannot be undone.
     NO_UNDO = "RMQ-7006" 409 "the change cannot be taken back",
         "it has no way back, was taken back already, or its time is over",
         "change it again to what it was, if that is possible";
@@ -229,7 +230,7 @@ problems! {
     NO_SUCH_RULE = "RMQ-7007" 404 "there is no such rule or sink",
         "it was never written, or was deleted",
         "GET /v1/alert-rules and /v1/sinks list them";
-    /// Somebody outside did not take a message.
+    /// An external sink did not accept a message.
     SINK_FAILED = "RMQ-7008" 424 "the sink could not be told",
         "the other side did not answer, or refused the message",
         "look at the detail: address, certificate, secret";
@@ -247,12 +248,12 @@ problems! {
         "run `rapidmq bench scale --report report.html` with --authority, --as and --password-file";
 }
 
-/// Something that went wrong.
+/// One occurrence of a problem.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// What kind of thing.
+    /// Its kind.
     pub kind: &'static Kind,
-    /// What exactly.
+    /// The details.
     pub detail: String,
 }
 

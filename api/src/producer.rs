@@ -1,4 +1,4 @@
-//! What producers ask that is about no topic, and what is answered.
+//! Producer commands that name no topic, and their replies.
 //!
 //! Owns: [`ProducerCommand`] and [`ProducerReply`].
 //! Never: knows what a producer has written; its partitions do.
@@ -9,14 +9,14 @@ use model::ids::{ProducerEpoch, ProducerId};
 
 use crate::error::MetadataError;
 
-/// Everything that a producer can ask.
+/// Producer commands.
 #[derive(Debug)]
 pub enum ProducerCommand {
     /// A new producer id.  Reply: [`ProducerReply::Id`].
     InitId,
 }
 
-/// Everything that a producer can be answered.
+/// Replies to producer commands.
 #[derive(Debug)]
 pub enum ProducerReply {
     /// To `InitId`.

@@ -1,9 +1,10 @@
-//! Quotas: how much a client may have of the broker, and where that is charged.
+//! Client quotas and their accounting.
 //!
-//! Owns: what a quota is for and what it limits; [`QuotaCommand`] and [`QuotaReply`]; [`Till`], the contract of who charges.
+//! Owns: quota entities and kinds; [`QuotaCommand`] and [`QuotaReply`]; [`Till`], the charging
+//! interface.
 //! Never: knows a limit; `broker::metadata` does.
-//! Invariants: a client is charged first and waits afterwards; what it owes is never forgotten before it is paid.
-//! Source: docs/design/kafka.md#quotas, docs/design/security.md#limits; KIP-13, KIP-124, KIP-546, KIP-599, KIP-612.
+//! Invariants: a client is charged first and throttled afterwards; unpaid debt is never dropped.
+//! Source: kafka.md 4.14, security.md 8; KIP-13, KIP-124, KIP-546, KIP-599, KIP-612.
 
 use std::fmt::Debug;
 use std::net::IpAddr;
@@ -15,7 +16,7 @@ use model::time::Instant;
 use crate::Route;
 use crate::error::MetadataError;
 
-/// What a quota limits.
+/// The kind of a quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Quota {
     /// Bytes of requests to produce, a second.
@@ -58,7 +59,7 @@ impl Quota {
         )
     }
 
-    /// As clients name it.
+    /// Its name in the Kafka protocol.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -73,7 +74,7 @@ impl Quota {
         }
     }
 
-    /// Its place in [`Self::ALL`].
+    /// Its index in [`Self::ALL`].
     #[must_use]
     pub const fn number(self) -> usize {
         match self {
@@ -88,8 +89,8 @@ impl Quota {
         }
     }
 
-    /// How long a client that was quiet may save up: ten of Kafka's windows of a second. For mutations it counts the one
-    /// that has begun, too.
+    /// How long an idle client accumulates credit: ten of Kafka's one-second windows. Mutations
+    /// also count the current window.
     #[must_use]
     pub const fn window(self) -> Duration {
         match self {
@@ -108,18 +109,18 @@ impl Quota {
     }
 }
 
-/// A limit: a finite number above zero. Kept as its bits, so that two of them are equal or not.
+/// A limit: a finite number above zero. Stored as bits, so that it can implement `Eq`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Rate(u64);
 
 impl Rate {
-    /// The limit of so much; `None` if it is no finite number above zero.
+    /// Returns `None` unless the value is finite and above zero.
     #[must_use]
     pub fn new(value: f64) -> Option<Self> {
         (value.is_finite() && value > 0.0).then_some(Self(value.to_bits()))
     }
 
-    /// How much it is.
+    /// The value.
     #[must_use]
     pub const fn get(self) -> f64 {
         f64::from_bits(self.0)
@@ -132,16 +133,16 @@ impl Debug for Rate {
     }
 }
 
-/// Whom a quota is for.
+/// The name that a quota applies to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Whom {
-    /// Each one that no other quota names.
+    /// The default for every name without its own quota.
     Others,
-    /// This one.
+    /// One name.
     Named(String),
 }
 
-/// What a quota belongs to: these combinations exist and no others.
+/// The entity that a quota applies to. Only these combinations exist.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum QuotaEntity {
     /// All connections of a user together.
@@ -153,7 +154,7 @@ pub enum QuotaEntity {
         /// The client id.
         client_id: Whom,
     },
-    /// All connections with a client id, whoever the user is.
+    /// All connections with a client id, for any user.
     ClientId(Whom),
     /// New connections from an address.
     Address(Whom),
@@ -171,7 +172,7 @@ pub enum EntityType {
 }
 
 impl EntityType {
-    /// As clients name it.
+    /// Its name in the Kafka protocol.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -209,7 +210,7 @@ impl QuotaEntity {
     }
 }
 
-/// What a part of an entity must be to be described.
+/// A filter on one part of an entity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PartFilter {
     /// Exactly this.
@@ -223,7 +224,7 @@ pub enum PartFilter {
 pub struct QuotaFilter {
     /// Parts that an entity must have, each at most once.
     pub parts: Vec<(EntityType, PartFilter)>,
-    /// Whether it may have no others.
+    /// Whether entities with further parts are excluded.
     pub is_strict: bool,
 }
 
@@ -248,7 +249,7 @@ impl QuotaFilter {
 /// Quotas of one entity to be set, or removed where the value is `None`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct QuotaChange {
-    /// Whose.
+    /// The entity.
     pub entity: QuotaEntity,
     /// By name, as the client gave them.
     pub values: Vec<(String, Option<f64>)>,
@@ -257,7 +258,7 @@ pub struct QuotaChange {
 /// An entity with the quotas it has.
 pub type QuotaEntry = (QuotaEntity, Vec<(Quota, Rate)>);
 
-/// Whose share a charge comes out of.
+/// The clients that share an account.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Holder {
     /// All connections of a user.
@@ -270,18 +271,18 @@ pub enum Holder {
     Address(IpAddr),
 }
 
-/// What a client is charged to.
+/// The account that a client is charged to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Account {
-    /// What is limited.
+    /// The quota.
     pub quota: Quota,
-    /// Who shares it.
+    /// The clients that share it.
     pub holder: Holder,
     /// The limit, in the quota's own unit.
     pub rate: Rate,
 }
 
-/// What the requests of a client are charged to; `None` where it may have all it wants.
+/// The accounts of a client; `None` means unlimited.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Accounts {
     /// Of requests to produce.
@@ -294,46 +295,46 @@ pub struct Accounts {
     pub mutations: Option<Account>,
 }
 
-/// Who pays.
+/// The client that is charged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Payer<'a> {
     /// The user's name.
     pub user: &'a str,
-    /// As its requests say; empty if they do not.
+    /// The client id from its requests; may be empty.
     pub client_id: &'a str,
 }
 
-/// What happens to a change of topics when its client is in debt.  spec: KIP-599
+/// How a topic change is handled when its client is over quota.  spec: KIP-599
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Overdraft {
-    /// It is made, and the client waits afterwards: old versions know no other way.
+    /// The change is made and the client is throttled afterwards, as old versions require.
     Granted,
     /// It is refused.
     Refused,
 }
 
-/// Where the clients of one core are charged.
+/// Quota accounting for the clients of one core.
 pub trait Till: Debug {
     /// Changes whenever a quota does; zero while there is none.
     fn edition(&self) -> u64;
 
-    /// Whether the time that requests take is charged to anybody.
+    /// Whether any request-time quota is set.
     fn charges_work(&self) -> bool;
 
-    /// What this client is charged to.
+    /// The accounts of this client.
     fn accounts(&self, payer: Payer<'_>) -> Accounts;
 
-    /// Charges bytes, partitions or seconds; how long the client must wait until its debt is paid.
+    /// Charges bytes, partitions or seconds. Returns the throttle time.
     fn charge(&self, now: Instant, account: &Account, amount: f64) -> Duration;
 
     /// As [`Self::charge`] without a charge.
     fn debt(&self, now: Instant, account: &Account) -> Duration;
 
-    /// Charges a new connection; how long it must wait before it is closed, or zero if it may stay.
+    /// Charges a new connection. Returns the delay before closing it, or zero if it is admitted.
     fn admit(&self, now: Instant, address: IpAddr) -> Duration;
 }
 
-/// What one user holds on one core.
+/// One user's usage on one core.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     /// Open connections.
@@ -342,7 +343,7 @@ pub struct Usage {
     pub stored_bytes: u64,
 }
 
-/// Everything that can be asked about quotas.
+/// Quota commands.
 #[derive(Debug)]
 pub enum QuotaCommand {
     /// Reply: [`QuotaReply::Described`].
@@ -354,25 +355,25 @@ pub enum QuotaCommand {
         /// Only check.
         validate_only: bool,
     },
-    /// What a core charged to accounts that another one keeps.  Reply: [`QuotaReply::Kept`].
+    /// Reports charges to the core that owns the accounts.  Reply: [`QuotaReply::Kept`].
     Report {
-        /// Who keeps them.
+        /// The core that owns the accounts.
         keeper: ShardId,
         /// Accounts and charges.
         charges: Vec<(Account, f64)>,
     },
-    /// A core tells another one what users with limits hold on it.  Reply: [`QuotaReply::Counted`].
+    /// Reports the usage of limited users to another core.  Reply: [`QuotaReply::Counted`].
     Count {
         /// The core that counted.
         from: ShardId,
-        /// The core that is told.
+        /// The receiving core.
         to: ShardId,
         /// The users whose usage changed.
         users: Vec<(String, Usage)>,
     },
 }
 
-/// Everything that can be answered about quotas.
+/// Replies to quota commands.
 #[derive(Debug)]
 pub enum QuotaReply {
     /// To `Describe`.
@@ -381,17 +382,18 @@ pub enum QuotaReply {
     Altered(Vec<Result<(), MetadataError>>),
     /// To `Count`.
     Counted,
-    /// To `Report`: what is left in each account, in the order of the charges; nothing from a core that stops.
+    /// To `Report`: the balance of each account, in the order of the charges; empty if the core is
+    /// stopping.
     Kept {
-        /// Who keeps them.
+        /// The core that owns the accounts.
         keeper: ShardId,
-        /// What is left, negative for a debt.
+        /// The balances; negative means debt.
         left: Vec<f64>,
     },
 }
 
 impl QuotaCommand {
-    /// Where it is carried out.
+    /// Where the command runs.
     #[must_use]
     pub const fn route(&self) -> Route<'_> {
         match self {

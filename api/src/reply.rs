@@ -1,19 +1,20 @@
-//! What the broker answers.
+//! The broker's replies.
 //!
 //! Owns: [`Reply`], one family per family of commands.
 //! Never: borrows; replies cross cores.
-//! Invariants: a reply is of its command's family; lists are in the order asked for, one element per element asked for.
-//! Source: docs/design/runtime.md#contracts, docs/design/kafka.md#requests.
+//! Invariants: a reply belongs to its command's family; lists have one element per requested
+//! element, in request order.
+//! Source: architecture.md section 5, kafka.md section 4.
 
 use crate::{
     AclReply, AuditReply, ClusterReply, ConfigReply, CoordinatorReply, GroupReply, LoginReply,
     PartitionReply, ProducerReply, QuotaReply, SurveyReply, TopicReply, TransactionReply,
 };
 
-/// Everything that can be answered.
+/// Any reply.
 #[derive(Debug)]
 pub enum Reply {
-    /// By one partition.
+    /// From one partition.
     Partition(PartitionReply),
     /// About topics.
     Topic(TopicReply),
@@ -21,11 +22,11 @@ pub enum Reply {
     Cluster(ClusterReply),
     /// About configuration.
     Config(ConfigReply),
-    /// By one group.
+    /// From one group.
     Group(GroupReply),
     /// About coordinators.
     Coordinator(CoordinatorReply),
-    /// Of one transactional id.
+    /// For one transactional id.
     Transaction(TransactionReply),
     /// To a producer.
     Producer(ProducerReply),
@@ -33,7 +34,7 @@ pub enum Reply {
     Survey(SurveyReply),
     /// About quotas.
     Quota(QuotaReply),
-    /// Who somebody is.
+    /// Authentication.
     Login(LoginReply),
     /// About ACLs.
     Acl(AclReply),

@@ -7,7 +7,7 @@
 
 use zeroize::Zeroizing;
 
-/// Bytes that must not be shown. It has no `==`, whose time would tell how much of a guess is right.
+/// Bytes that must not be shown. It has no `==`, which would leak timing.
 #[derive(Clone, Default)]
 pub struct Secret(Zeroizing<Vec<u8>>);
 

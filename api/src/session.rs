@@ -22,7 +22,7 @@ use crate::audit::AuditEvent;
 use crate::quota::Till;
 use crate::{Command, Reply, Ticket};
 
-/// What a session knows of its connection from the start.
+/// The context in which a session is created.
 #[derive(Clone, Debug)]
 pub struct ConnectionContext {
     /// The connection's identity on its shard.
@@ -35,11 +35,11 @@ pub struct ConnectionContext {
     pub peer: SocketAddr,
     /// The local address the client reached.
     pub local: SocketAddr,
-    /// Where its front end counts; shared by the connections of the core.
+    /// The front end's metrics, shared by the connections of the core.
     pub meters: Arc<DoorMeters>,
-    /// Who has logged in, if anybody.
+    /// The authenticated user, if any.
     pub user: Option<Arc<str>>,
-    /// Where its requests are charged; `None` where there are no quotas.
+    /// Quota accounting; `None` without quotas.
     pub till: Option<Rc<dyn Till>>,
     /// The guard of its core; `None` where rights are not enforced.
     pub authorizer: Option<Rc<dyn Authorizer>>,
@@ -57,12 +57,12 @@ pub struct CommandSink {
 }
 
 impl CommandSink {
-    /// Says who the connection is from now on, the commands that are queued included.
+    /// Sets the connection's principal, including for commands already queued.
     pub fn introduce(&mut self, principal: Arc<Principal>) {
         self.principal = Some(principal);
     }
 
-    /// Who was introduced since the last call.
+    /// The principal set since the last call.
     #[inline]
     pub fn take_principal(&mut self) -> Option<Arc<Principal>> {
         self.principal.take()
@@ -158,7 +158,7 @@ impl ChunkSink {
     }
 }
 
-/// Work that is too long for a data core, such as a signature: another thread does it.
+/// Work too slow for a data core, such as signing. Another thread runs it.
 pub struct Job(Box<dyn FnOnce() -> Parcel + Send>);
 
 impl Job {
@@ -167,7 +167,7 @@ impl Job {
         Self(Box::new(|| Parcel::new(work())))
     }
 
-    /// Does it.
+    /// Runs the job.
     #[must_use]
     pub fn run(self) -> Parcel {
         (self.0)()
@@ -180,23 +180,23 @@ impl std::fmt::Debug for Job {
     }
 }
 
-/// What only its maker opens: the result of a [`Job`], or what is kept between two steps of a login.
+/// An opaque value that only its creator reads: a [`Job`] result, or state between two login steps.
 #[derive(Debug)]
 pub struct Parcel(Box<dyn Any + Send>);
 
 impl Parcel {
-    /// Wraps something.
+    /// Wraps a value.
     pub fn new<T: Send + 'static>(content: T) -> Self {
         Self(Box::new(content))
     }
 
-    /// Looks at the content, if it is of this kind.
+    /// Borrows the content if it has this type.
     #[must_use]
     pub fn peek<T: 'static>(&self) -> Option<&T> {
         self.0.downcast_ref()
     }
 
-    /// What is in it, if it is of this kind.
+    /// Returns the content if it has this type.
     #[must_use]
     pub fn take<T: 'static>(self) -> Option<T> {
         self.0.downcast().ok().map(|result| *result)
@@ -267,13 +267,12 @@ pub trait Session {
     /// The connection is to be closed.
     fn handle_timeout(&mut self, now: Now, out: &mut CommandSink) -> Result<(), SessionError>;
 
-    /// The client is gone: nothing is sent any more. What it still waits for elsewhere may be called back, so that
-    /// nobody keeps room for it.
+    /// The client has disconnected. The session may cancel its parked commands to free their slots.
     fn handle_close(&mut self, now: Now, out: &mut CommandSink) {
         let _ = (now, out);
     }
 
-    /// The core worked so long for this connection; told only while somebody is charged for that.
+    /// Reports core time spent on this connection. Called only while a request-time quota is set.
     fn handle_work(&mut self, worked: Duration) {
         let _ = worked;
     }
@@ -283,7 +282,7 @@ pub trait Session {
         None
     }
 
-    /// Feeds what came of the last job; may produce commands.
+    /// Feeds the result of the last job; may produce commands.
     ///
     /// # Errors
     /// The connection is to be closed after what is already queued was sent.
@@ -310,7 +309,7 @@ pub trait Session {
     /// The announced length is impossible or over the limit.
     fn frame_bytes(&self, received: &[u8]) -> Result<Option<usize>, SessionError>;
 
-    /// Bytes that the next receive must have room for, so that a frame of this length comes together.
+    /// Buffer space that the next receive needs to complete a frame of this length.
     fn receive_bytes(&self, received: &[u8], frame: Option<usize>) -> usize {
         frame.unwrap_or(0).saturating_sub(received.len())
     }

@@ -1,7 +1,7 @@
-//! How a thread beside the data cores asks them.
+//! The interface through which guests, threads other than data cores, send commands.
 //!
-//! Owns: [`Submit`], and how such a thread's callers are told from connections.
-//! Never: blocks: the cores owe this thread nothing, and it must not lose a reply.
+//! Owns: [`Submit`], and the ids that distinguish guests from connections.
+//! Never: blocks, or loses a reply.
 //! Invariants: a command that was taken is answered once, unless it has no reply.
 //! Source: docs/design/gateway.md#structure.
 
@@ -13,14 +13,14 @@ use model::time::Instant;
 use crate::access::Principal;
 use crate::{Caller, Command, Origin, Reply, Ticket};
 
-/// What a connection's number of such a thread has set, and a socket's never.
+/// The bit that is set in a guest's connection id and never in a socket's.
 const GUEST_BIT: u64 = 1 << 63;
 
-/// What no connection's number reaches.
+/// The broker's own id, which no connection id reaches.
 const BROKER: ConnectionId = ConnectionId::new(1 << 62);
 
 impl Caller {
-    /// A caller that is no connection of a client: what it asks passes the core `home`, as a client's requests do.
+    /// A guest caller. Its commands pass through the core `home`, like a client's.
     #[must_use]
     pub const fn guest(home: ShardId, number: u64) -> Self {
         Self {
@@ -29,7 +29,7 @@ impl Caller {
         }
     }
 
-    /// A shard itself: it asks other partitions, as the broker.
+    /// A shard that sends commands as the broker.
     #[must_use]
     pub const fn broker(shard: ShardId) -> Self {
         Self {
@@ -45,7 +45,7 @@ impl Caller {
         self.connection.get() == BROKER.get()
     }
 
-    /// Whether it is a thread beside the cores.
+    /// Whether it is a guest.
     #[inline]
     #[must_use]
     pub const fn is_guest(self) -> bool {
@@ -53,7 +53,7 @@ impl Caller {
     }
 }
 
-/// The data cores, as a thread beside them sees them.
+/// A guest's handle to the data cores.
 pub trait Submit: Send {
     /// How many cores there are.
     fn shards(&self) -> u16;
@@ -61,10 +61,10 @@ pub trait Submit: Send {
     /// The time by the cores' clock, for commands that name an instant.
     fn now(&self) -> Instant;
 
-    /// Hands a command to the home core of its caller, which judges it by the rights of `principal`.
+    /// Hands a command to the home core of its caller, which authorizes it for `principal`.
     ///
     /// # Errors
-    /// The command comes back if that core has as many of this thread's as it takes; a reply makes room.
+    /// Returns the command if the guest's limit on that core is reached. A reply frees a slot.
     fn submit(
         &mut self,
         origin: Origin,

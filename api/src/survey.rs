@@ -1,10 +1,10 @@
-//! What a shard knows of all its partitions and groups, a piece at a time: for lists, metrics and alerts.
+//! Paged listings of a shard's partitions and groups, for lists, metrics and alerts.
 //!
 //! Owns: [`SurveyCommand`] and [`SurveyReply`].
 //! Never: changes anything, or makes a shard walk everything at once.
-//! Invariants: rows are in order, so that whoever asks goes on after the last one; what is created or goes away meanwhile may be
-//! missing.
-//! Source: docs/design/gateway.md#meters.
+//! Invariants: rows are sorted, so the caller resumes after the last one; rows created or deleted
+//! meanwhile may be missing.
+//! Source: gateway.md 2.
 
 use model::ids::{PartitionId, ShardId, TopicPartition};
 use model::offset::Offset;
@@ -12,26 +12,27 @@ use model::offset::Offset;
 use crate::error::GroupError;
 use crate::group::GroupState;
 
-/// Everything that can be asked about all of something.
+/// Listing commands.
 #[derive(Debug)]
 pub enum SurveyCommand {
     /// Partitions that a shard leads.  Reply: [`SurveyReply::Partitions`].
     Partitions {
         /// The shard asked.
         shard: ShardId,
-        /// Those after this one; `None` from the first.
+        /// Resume after this partition; `None` starts at the first.
         after: Option<TopicPartition>,
         /// Rows wanted at most; a shard gives [`model::limits::guest::SURVEY_ROWS_MAX`] at most.
         rows_max: usize,
     },
-    /// How much lies behind places in partitions.  Reply: [`SurveyReply::Bytes`].
+    /// Bytes stored after given offsets.  Reply: [`SurveyReply::Bytes`].
     Bytes {
         /// The shard asked.
         shard: ShardId,
-        /// Partitions that it leads, each with an offset; [`model::limits::guest::SURVEY_ROWS_MAX`] of them are looked at.
+        /// Partitions that it leads, each with an offset; at most
+        /// [`model::limits::guest::SURVEY_ROWS_MAX`] are used.
         places: Vec<(TopicPartition, Offset)>,
     },
-    /// What the device of the data has.  Reply: [`SurveyReply::Space`].
+    /// Free and total disk space.  Reply: [`SurveyReply::Space`].
     Space {
         /// The shard asked.
         shard: ShardId,
@@ -47,24 +48,24 @@ pub enum SurveyCommand {
     },
 }
 
-/// Everything that can be answered about all of something.
+/// Replies to listing commands.
 #[derive(Debug)]
 pub enum SurveyReply {
     /// To `Partitions`; empty after the last one.
     Partitions(Vec<PartitionRow>),
-    /// To `Bytes`: about how many bytes the records from each place on take, in the order of the places; `None` for a
-    /// partition that is not here.
+    /// To `Bytes`: the approximate bytes from each offset on, in request order; `None` for a
+    /// partition of another shard.
     Bytes(Vec<Option<u64>>),
-    /// To `Space`: free bytes and all; `None` until the device has said it.
+    /// To `Space`: free and total bytes; `None` until first measured.
     Space(Option<(u64, u64)>),
-    /// To `Groups`: the rows, and where to go on if there are more.
+    /// To `Groups`: the rows, and the cursor if there are more.
     Groups(Result<(Vec<GroupRow>, Option<GroupPlace>), GroupError>),
 }
 
 /// One partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionRow {
-    /// Which.
+    /// The partition.
     pub partition: TopicPartition,
     /// First readable offset.
     pub log_start: Offset,
@@ -74,11 +75,11 @@ pub struct PartitionRow {
     pub bytes: u64,
     /// Largest timestamp of its records, ms; `None` without records, or if it is not known yet.
     pub newest: Option<i64>,
-    /// What happened to it since the process started.
+    /// Its traffic since the process started.
     pub traffic: Traffic,
 }
 
-/// What clients wrote to and read from a partition since the process started.
+/// Produce and fetch totals of a partition since the process started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
     /// Records appended.
@@ -109,7 +110,8 @@ pub struct GroupRow {
     pub protocol_type: String,
     /// How many members it has.
     pub members: usize,
-    /// (topic, partition, committed offset), in order. Clients may commit marks of their own, such as -1.
+    /// (topic, partition, committed offset), in order. Clients may commit sentinels of their own,
+    /// such as -1.
     pub commits: Vec<(String, PartitionId, i64)>,
 }
 

@@ -1,6 +1,6 @@
 //! Access tokens: credentials for scripts that expire and can be revoked one by one.
 //!
-//! Owns: what can be asked about them, and the form of their ids.
+//! Owns: token requests, and the form of their ids.
 //! Never: shows a token again after it was made.
 //! Invariants: a token begins with its id.
 //! Source: docs/design/security.md#authentication; ADR-0025.
@@ -28,7 +28,7 @@ pub fn id_of(token: &[u8]) -> Option<&str> {
     is_id.then_some(id)
 }
 
-/// What can be asked.
+/// Token requests.
 #[derive(Debug)]
 pub enum TokenRequest {
     /// Make a token.  Reply: [`TokenReply::Work`].
@@ -48,11 +48,12 @@ pub struct NewToken {
     pub user: Option<String>,
     /// If there are any, the token may do only what both its user and these roles may.
     pub roles: Vec<String>,
-    /// How long it holds; `None` for 30 days. It is cut to a year, and to the end of the asker's own credential.
+    /// Its lifetime; `None` for 30 days. It is capped at a year and at the expiry of the caller's
+    /// own credential.
     pub lifetime: Option<Duration>,
 }
 
-/// Who asks, as the guard knows it.
+/// The caller, as identified by the guard.
 #[derive(Clone, Debug)]
 pub struct Asker {
     /// The principal of the connection.
@@ -61,10 +62,11 @@ pub struct Asker {
     pub is_admin: bool,
 }
 
-/// What is answered.
+/// Replies to token requests.
 #[derive(Debug)]
 pub enum TokenReply {
-    /// Hashing takes long. The job runs elsewhere, and its result comes back as [`TokenRequest::Store`].
+    /// Hashing is slow. The job runs elsewhere, and its result comes back as
+    /// [`TokenRequest::Store`].
     Work(Job),
     /// The token is stored. Its text, which is ASCII, is shown only here.
     Created(Box<TokenView>, Secret),

@@ -1,9 +1,9 @@
-//! What can be asked about topics, and what is answered.
+//! Topic commands and replies.
 //!
 //! Owns: [`TopicCommand`] and [`TopicReply`].
 //! Never: names a partition's records; `partition` does.
-//! Invariants: lists are in the order asked for, one element per element asked for.
-//! Source: docs/design/kafka.md#topics, docs/design/kafka.md#configs.
+//! Invariants: lists have one element per requested element, in request order.
+//! Source: kafka.md 4.6, 4.12.
 
 use model::ids::{BrokerId, TopicId};
 
@@ -11,7 +11,7 @@ use crate::error::MetadataError;
 use crate::metadata::{CreatedTopic, MetadataView, NewTopic, TopicFilter, TopicKey};
 use crate::quota::{Account, Overdraft};
 
-/// Everything that can be asked about topics.
+/// Topic commands.
 #[derive(Debug)]
 pub enum TopicCommand {
     /// Describe topics and brokers.  Reply: [`TopicReply::Described`].
@@ -23,14 +23,14 @@ pub enum TopicCommand {
     },
     /// Reply: [`TopicReply::Created`].
     Create {
-        /// What.
+        /// The topics to create.
         topics: Vec<NewTopic>,
         /// Only check.
         validate_only: bool,
     },
     /// Reply: [`TopicReply::Deleted`].
     Delete {
-        /// Which.
+        /// The topics to delete.
         topics: Vec<TopicKey>,
     },
     /// Reply: [`TopicReply::PartitionsCreated`].
@@ -40,18 +40,18 @@ pub enum TopicCommand {
         /// Only check.
         validate_only: bool,
     },
-    /// One of the others, whose partitions are charged.  Reply: that of the command.
+    /// Wraps another command and charges its partitions to a quota.  Reply: that of the command.
     Charged {
-        /// To whom.
+        /// The account to charge.
         account: Account,
-        /// What happens when he is in debt.
+        /// The behaviour when the account is over quota.
         overdraft: Overdraft,
-        /// What is asked.
+        /// The wrapped command.
         command: Box<Self>,
     },
 }
 
-/// Everything that can be answered about topics.
+/// Replies to topic commands.
 #[derive(Debug)]
 pub enum TopicReply {
     /// To `Describe`.
@@ -78,8 +78,8 @@ pub struct DeletedTopic {
 }
 
 impl TopicCommand {
-    /// The reply that refuses each of its elements; `None` for a description, which has an answer for every broker that
-    /// is up.
+    /// The reply that refuses each of its elements; `None` for a description, which a running
+    /// broker always answers.
     #[must_use]
     pub fn refused(self, error: &MetadataError) -> Option<TopicReply> {
         Some(match self {
@@ -108,7 +108,7 @@ impl TopicCommand {
 }
 
 impl DeletedTopic {
-    /// A topic of which no more is known than what was asked for.
+    /// A failed element, with only the name or id from the request.
     #[must_use]
     pub fn refused(key: TopicKey, error: MetadataError) -> Self {
         let (name, id) = match &key {

@@ -1,4 +1,4 @@
-//! What can be asked of a transaction's coordinator, and what it answers.
+//! Commands and replies of the transaction coordinator.
 //!
 //! Owns: [`TransactionCommand`] and [`TransactionReply`]: identities, partitions, the end, and the describing commands.
 //! Never: carries records: those go to their partitions, which ask here whether they belong to a transaction.
@@ -12,24 +12,25 @@ use model::time::Timestamp;
 
 use crate::error::TransactionError;
 
-/// A producer in one of its generations.
+/// A producer id with its epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Identity {
     /// Its id.
     pub id: ProducerId,
-    /// Its generation; a higher one fences the lower.
+    /// Its epoch; a higher one fences the lower.
     pub epoch: ProducerEpoch,
 }
 
 /// A partition by the name of its topic.
 pub type NamedPartition = (String, PartitionId);
 
-/// How partitions get into a transaction.
+/// How partitions are added to a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Enrolment {
     /// The producer names them before it writes there.
     Explicit,
-    /// With its first record there.  spec: KIP-890, the second version of transactions
+    /// The first record written to a partition adds it.  spec: KIP-890, the second version of
+    /// transactions
     Implicit,
 }
 
@@ -38,23 +39,23 @@ pub enum Enrolment {
 pub struct Membership {
     /// Its transactional id.
     pub id: String,
-    /// How its partitions get in.
+    /// How its partitions are added.
     pub enrolment: Enrolment,
 }
 
-/// How a producer wants its transaction to end.
+/// The requested outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wanted {
-    /// Its records count.
+    /// The records become visible.
     Commit,
     /// Its records are skipped by readers of committed data.
     Abort,
 }
 
-/// Everything that can be asked of a transactional id.
+/// Transaction commands.
 #[derive(Debug)]
 pub enum TransactionCommand {
-    /// A producer begins, or begins anew.  Reply: [`TransactionReply::Identity`].
+    /// Initializes or reinitializes a producer.  Reply: [`TransactionReply::Identity`].
     Begin(Begin),
     /// Adds partitions.  Reply: [`TransactionReply::Done`].
     Add(Add),
@@ -62,7 +63,7 @@ pub enum TransactionCommand {
     AddGroup {
         /// Transactional id.
         id: String,
-        /// Who.
+        /// The producer.
         producer: Identity,
         /// Group id.
         group: String,
@@ -71,7 +72,7 @@ pub enum TransactionCommand {
     Join(Join),
     /// Ends the present transaction.  Reply: [`TransactionReply::Identity`], for the next one.
     End(End),
-    /// What is known of it.  Reply: [`TransactionReply::Described`].
+    /// Describes the transactional id.  Reply: [`TransactionReply::Described`].
     Describe {
         /// Transactional id.
         id: String,
@@ -85,7 +86,7 @@ pub struct Begin {
     pub id: String,
     /// How long a transaction may be open, ms.
     pub timeout_ms: i32,
-    /// Who it was, if it recovers from an error.  spec: KIP-360
+    /// Its previous id and epoch, if it recovers from an error.  spec: KIP-360
     pub known: Option<Identity>,
 }
 
@@ -94,20 +95,20 @@ pub struct Begin {
 pub struct Add {
     /// Transactional id.
     pub id: String,
-    /// Who.
+    /// The producer.
     pub producer: Identity,
-    /// Which.
+    /// The partitions to add.
     pub partitions: Vec<NamedPartition>,
 }
 
-/// The first record of a producer in a partition came.
+/// Sent when a partition receives a producer's first record of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Join {
-    /// What the producer says.
+    /// The transaction that the producer names.
     pub membership: Membership,
-    /// Who.
+    /// The producer.
     pub producer: Identity,
-    /// Where.
+    /// The partition.
     pub partition: NamedPartition,
 }
 
@@ -116,15 +117,15 @@ pub struct Join {
 pub struct End {
     /// Transactional id.
     pub id: String,
-    /// Who.
+    /// The producer.
     pub producer: Identity,
-    /// How.
+    /// Commit or abort.
     pub wanted: Wanted,
     /// With `Implicit` each transaction has an epoch of its own.
     pub enrolment: Enrolment,
 }
 
-/// Everything that a transaction's coordinator can answer.
+/// Replies to transaction commands.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransactionReply {
     /// To `Begin` and `End`.
@@ -146,9 +147,9 @@ pub enum TransactionState {
     Empty,
     /// A transaction is open.
     Ongoing,
-    /// It is committed; its partitions learn of it.
+    /// The commit is decided; markers are being written.
     PrepareCommit,
-    /// It is aborted; its partitions learn of it.
+    /// The abort is decided; markers are being written.
     PrepareAbort,
     /// The last one was committed.
     CompleteCommit,
@@ -222,7 +223,7 @@ impl TransactionCommand {
 }
 
 impl TransactionReply {
-    /// The same reply with an error instead of what it says.
+    /// The same reply with an error instead of its result.
     #[must_use]
     pub const fn failed(&self, error: TransactionError) -> Self {
         match self {

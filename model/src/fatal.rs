@@ -9,7 +9,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reason {
-    /// A write or flush of the log failed; what the device holds is unknown (A10).
+    /// A write or flush of the log failed; the state on the device is unknown (A10).
     DiskWriteFailed,
     /// The Raft log or hard state could not be written or read back.
     RaftStorageFailed,
@@ -17,7 +17,7 @@ pub enum Reason {
     InvariantBroken,
     /// The kernel ring refused an operation that must work.
     RingFailed,
-    /// A data core did not turn for longer than a device may stall.
+    /// A data core made no progress for longer than a device may stall.
     CoreStuck,
 }
 
@@ -35,12 +35,12 @@ impl Reason {
     }
 }
 
-/// A fatal condition with what is known about it.
+/// A fatal condition and its details.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fatal {
     /// The closed reason.
     pub reason: Reason,
-    /// One sentence for the operator: what, where.
+    /// One sentence that tells the operator what failed and where.
     pub detail: String,
 }
 

@@ -1,7 +1,7 @@
 //! Identifiers.
 //!
-//! Owns: every name by which the broker refers to a thing.
-//! Never: generates random identifiers; whoever creates one passes the bytes in.
+//! Owns: the broker's identifier types.
+//! Never: generates random identifiers; the caller passes the bytes in.
 //! Invariants: identifiers are plain values, ordered, hashable, and not interchangeable.
 //! Source: docs/design/glossary.md#topics-and-records, KIP-516 (topic ids).
 
@@ -137,7 +137,7 @@ const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwx
 pub fn uuid_text(id: &[u8; 16]) -> String {
     let number = u128::from_be_bytes(*id);
     let sextet = |place: u32| {
-        // The last character has two bits of the number and four of nothing.
+        // The last character has two bits of the number and four of padding.
         let bits = match place {
             21 => number << 4,
             _ => number >> (122 - 6 * place),

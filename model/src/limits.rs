@@ -14,15 +14,15 @@ pub const RECEIVE_BUFFER_BYTES: usize = 64 * 1024;
 /// Default of `max.message.bytes`: one record batch. Kafka's default.
 pub const BATCH_BYTES_DEFAULT: u32 = 1_048_588;
 
-/// Bytes of one record batch, whatever `max.message.bytes` says: what a frame can carry.
+/// Hard limit on the bytes of a batch, regardless of `max.message.bytes`: it must fit in a frame.
 pub const BATCH_BYTES_MAX: u32 = 100 * 1024 * 1024;
 
-/// Bytes a batch may decompress to: bounds bombs. docs/design/runtime.md#limits.
+/// Bytes a batch may decompress to, which stops decompression bombs. reliability.md 4.2.
 pub const DECOMPRESSED_BYTES_MAX: usize = 128 * 1024 * 1024;
 
-/// Bytes of records that are packed again because their topic wants another codec: a data core does it between other
-/// work, and takes a twentieth of a second for so many with the usual zstd, and more than half a second with the highest
-/// levels. Larger batches stay as they came.
+/// Maximum bytes of records that are recompressed to the topic's codec. This size blocks a data
+/// core for 50 ms at the default zstd level and for over 500 ms at the highest. Larger batches are
+/// stored unchanged.
 pub const REPACKED_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// Records in one batch; more than a 100 MiB batch of the smallest records would hold sensibly.
@@ -61,7 +61,7 @@ pub const TOPIC_NAME_BYTES_MAX: usize = 249;
 /// Producers remembered per partition before the longest idle is forgotten.
 pub const PRODUCERS_PER_PARTITION_MAX: usize = 10_000;
 
-/// Aborted transactions remembered per partition, 32 bytes each, while records of them are there.
+/// Aborted transactions remembered per partition, 32 bytes each, while their records exist.
 pub const ABORTED_PER_PARTITION_MAX: usize = 400_000;
 
 /// Batches remembered per producer: the Java client's `max.in.flight.requests.per.connection` ceiling.  spec: KIP-98
@@ -70,8 +70,8 @@ pub const PRODUCER_BATCHES_MAX: usize = 5;
 /// Requests of one kind (appends, reads, deletions) parked on one partition.
 pub const WAITERS_PER_PARTITION_MAX: usize = 16_384;
 
-/// Fetches of one connection parked on one partition. A client polls a partition once at a time; this keeps one
-/// connection from taking the room of all others.
+/// Fetches of one connection parked on one partition. A client polls a partition once at a time;
+/// this keeps one connection from taking every slot.
 pub const FETCHES_PER_CONNECTION_MAX: usize = 8;
 
 /// Members of one consumer group. Kafka's `group.max.size` is unbounded; ours is not.
@@ -84,8 +84,8 @@ pub const STREAMS_INPUTS_MAX: u64 = 20_000;
 /// Bytes of the id of a subtopology, which every comparison of two tasks reads. Kafka Streams uses small numbers.
 pub const SUBTOPOLOGY_ID_BYTES_MAX: usize = 64;
 
-/// Units of UTF-16 in an offset commit's metadata string, three bytes each at most. Kafka's `offset.metadata.max.bytes`,
-/// which counts the characters of Java in spite of its name.
+/// UTF-16 code units in an offset commit's metadata string, three bytes each at most. Kafka's
+/// `offset.metadata.max.bytes`, which counts Java characters despite its name.
 pub const OFFSET_METADATA_UNITS_MAX: usize = 4_096;
 
 /// Producer ids handed to a broker in one metadata command. docs/design/metadata.md#state-machine.
@@ -95,7 +95,7 @@ pub const PRODUCER_ID_BLOCK: u64 = 1_000;
 pub mod pump {
     /// Ring completions taken per round.
     pub const COMPLETIONS_MAX: usize = 512;
-    /// Commands whose partitions are looked at before the first of them is carried out.
+    /// Commands whose partitions are prefetched before the first one runs.
     pub const COMMANDS_AHEAD: usize = 32;
     /// Mesh messages taken per peer and round.
     pub const MESH_MAX: usize = 256;
@@ -105,13 +105,13 @@ pub mod pump {
     pub const MESH_SLOTS: usize = 4_096;
 }
 
-/// What a data core grants a thread beside the data cores, such as the one that serves HTTP.
+/// Limits for a guest: a thread other than a data core, such as the HTTP thread.
 pub mod guest {
     /// Commands taken per round of the pump, after every other source.
     pub const COMMANDS_MAX: usize = 8;
-    /// Commands that wait to be taken.
+    /// Queued commands.
     pub const QUEUE_MAX: usize = 256;
-    /// Commands that may be unanswered: as many replies have a slot, so that a core never waits for the thread.
+    /// Commands in flight. Each has a reply slot, so a core never waits for the guest.
     pub const UNANSWERED_MAX: usize = 1_280;
     /// Partitions described by one command: some 20 us of a core.
     pub const SURVEY_ROWS_MAX: usize = 128;
@@ -119,38 +119,40 @@ pub mod guest {
     pub const SURVEY_COMMITS_MAX: usize = 1_024;
 }
 
-/// What a client may take of the HTTP thread. docs/design/gateway.md#http.
+/// Limits of the HTTP thread. gateway.md 3.
 pub mod http {
     use std::time::Duration;
 
-    /// Connections at a time. More than a page, a few scrapers and probes need, and few enough to cost no memory.
+    /// Concurrent connections: enough for a console, scrapers and probes, at little cost in memory.
     pub const CONNECTIONS_MAX: usize = 1_024;
-    /// Connections that have not logged in. The other places stay with those that have.
+    /// Unauthenticated connections. The other slots are reserved for authenticated ones.
     pub const STRANGERS_MAX: usize = CONNECTIONS_MAX / 4;
     /// Time in which a connection must begin a login. It has as long again to finish it.
     pub const STRANGER_TIME_MAX: Duration = Duration::from_secs(10);
     /// Time for a TLS handshake.
     pub const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
-    /// Bytes that one gRPC call may send ahead of what was read.
+    /// Flow-control window of one gRPC call, in bytes.
     pub const GRPC_CALL_WINDOW_BYTES: u32 = 16 * 1024;
-    /// The same for a connection: every call's share, and the 64 KiB that HTTP/2 allows before its settings. With less,
-    /// calls that wait for their turn would starve the calls that have it.
+    /// Flow-control window of a connection: every call's share, and the 64 KiB that HTTP/2 allows
+    /// before its settings. With less, queued calls would starve running calls.
     pub const GRPC_WINDOW_BYTES: u32 = GRPC_STREAMS_MAX * GRPC_CALL_WINDOW_BYTES + 64 * 1024;
-    /// Places that a gRPC connection takes before its login, so that strangers hold at most 68 MiB in such windows.
+    /// Slots that an unauthenticated gRPC connection occupies. This caps the windows of all such
+    /// connections at 68 MiB.
     pub const GRPC_STRANGER_PLACES: usize = 4;
     /// Sessions of the console, about 300 bytes each.
     pub const SESSIONS_MAX: usize = 4_096;
     /// Sessions of one user: more browsers than a person has.
     pub const USER_SESSIONS_MAX: usize = 32;
-    /// How long a session holds: a working day.
+    /// Session lifetime: a working day.
     pub const SESSION_TIME_MAX: Duration = Duration::from_secs(12 * 3_600);
-    /// How often an idle stream looks at its login and rights, so that it ends within a second of their end.
+    /// How often an idle stream rechecks its login and rights. It must end within a second of
+    /// revocation.
     pub const REVOCATION_PAUSE: Duration = Duration::from_millis(500);
     /// Audit events of the HTTP port that wait for a core.
     pub const AUDIT_EVENTS_MAX: usize = 4_096;
     /// Bytes of a password that is set over HTTP. It must fit into a header later.
     pub const PASSWORD_BYTES_MAX: usize = 1_024;
-    /// Records of the audit log that one request looks at.
+    /// Records of the audit log that one request scans.
     pub const AUDIT_SCAN_MAX: u64 = 50_000;
     /// Bytes of a request's first line and headers together.
     pub const HEAD_BYTES_MAX: usize = 16 * 1024;
@@ -166,15 +168,15 @@ pub mod http {
     pub const WAIT_MAX: Duration = Duration::from_secs(60);
     /// Rows of one page of a list.
     pub const ROWS_MAX: usize = 1_000;
-    /// Records of one request that writes.
+    /// Records in one write request.
     pub const WRITTEN_MAX: usize = 100_000;
     /// Records of one answer.
     pub const RECORDS_MAX: usize = 1_000;
-    /// Readers whose records are gathered at a time; others have their turn after them.
+    /// Concurrent readers. Further readers queue.
     pub const READERS_MAX: usize = 4;
-    /// Bytes of long answers that clients have not taken yet.
+    /// Bytes of long responses that clients have not read yet.
     pub const ANSWERS_BYTES_MAX: usize = 64 * 1024 * 1024;
-    /// Bytes of a key, value or header that are shown; a longer one is for Kafka clients.
+    /// Displayed bytes of a key, value or header. Longer ones need a Kafka client.
     pub const VALUE_BYTES_MAX: usize = BODY_BYTES_MAX;
     /// Bytes of records of one partition that are read for one answer.
     pub const READ_BYTES_MAX: u32 = 1024 * 1024;
@@ -182,15 +184,15 @@ pub mod http {
     pub const HEAD_TIME_MAX: Duration = Duration::from_secs(10);
     /// How long a client may leave an answer unread.
     pub const UNREAD_TIME_MAX: Duration = Duration::from_secs(30);
-    /// What requests that have begun get at a stop. The whole stop stays below ten seconds.
+    /// Grace period for running requests at shutdown. The whole shutdown stays below ten seconds.
     pub const STOP_TIME_MAX: Duration = Duration::from_secs(1);
-    /// Series of values over time: 17 KiB each after a week.
+    /// Time series: 17 KiB each after a week.
     pub const SERIES_MAX: usize = 900;
-    /// Places of readers whose distance to the end is measured for one answer.
+    /// Consumer positions whose lag is measured for one response.
     pub const PLACES_MAX: usize = 1_024;
     /// Bytes of one message of gRPC.
     pub const GRPC_BYTES_MAX: usize = 4 * 1024 * 1024;
-    /// Calls that write at a time, of all connections: their messages are whole in memory.
+    /// Concurrent write calls across all connections. Each holds its whole message in memory.
     pub const GRPC_WRITES_MAX: usize = 16;
     /// Calls of one connection at a time.
     pub const GRPC_STREAMS_MAX: u32 = 64;
@@ -198,7 +200,7 @@ pub mod http {
     pub const SOCKETS_MAX: usize = 64;
     /// Bytes of one message through a socket.
     pub const SOCKET_BYTES_MAX: usize = 1024 * 1024;
-    /// Questions of one socket that are answered at a time; what it asks more is read later.
+    /// Concurrent requests of one WebSocket. Further requests are read later.
     pub const QUESTIONS_MAX: usize = 16;
     /// Subscriptions and watched values of one socket.
     pub const SUBSCRIPTIONS_MAX: usize = 64;
@@ -210,13 +212,13 @@ pub mod http {
     pub const FILTER_LETTERS_MAX: usize = 1_024;
     /// Searches at a time.
     pub const SEARCHES_MAX: usize = 4;
-    /// How long a search may take whose client follows it.
+    /// Maximum duration of a streamed search.
     pub const SEARCH_TIME_MAX: Duration = Duration::from_secs(900);
     /// Benchmarks that are remembered.
     pub const BENCHMARKS_MAX: usize = 20;
     /// Patterns, record sizes and numbers of connections of one benchmark, each.
     pub const CHOICES_MAX: usize = 5;
-    /// Changes that are remembered, and so many more that wait.
+    /// Changes kept in the history, and also the maximum of pending ones.
     pub const CHANGES_MAX: usize = 100;
     /// Events of the log that are kept for readers.
     pub const EVENTS_MAX: usize = 1_000;

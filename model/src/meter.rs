@@ -1,6 +1,6 @@
-//! Measured values: cells that one thread writes and anybody reads.
+//! Metric cells with one writer and any number of readers.
 //!
-//! Owns: [`Counter`], [`Gauge`], [`Durations`], [`ByName`]; [`Metric`], which says what a cell means to people.
+//! Owns: [`Counter`], [`Gauge`], [`Durations`], [`ByName`]; [`Metric`], which describes a cell.
 //! Never: locks, waits, allocates while it counts (but for the first value under a new name), or reads a clock.
 //! Invariants: a cell has one writer, so that an addition needs no locked instruction; a reader sees some value that the cell
 //! had, never a torn one; cells of one thread may be read at slightly different moments.
@@ -19,32 +19,32 @@ use std::time::Duration;
 pub use durations::{Durations, Summary};
 pub use slow::{Slow, Span};
 
-/// What a metric does over time.
+/// The metric type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// It only rises, until the process ends.
+    /// Increases until the process ends.
     Counter,
-    /// It rises and falls.
+    /// Goes up and down.
     Gauge,
-    /// It counts how long things took.
+    /// A distribution of durations.
     Histogram,
 }
 
-/// What a cell's number means.
+/// The unit of a cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     /// A number of things.
     Count,
     /// Bytes.
     Bytes,
-    /// A duration. Cells hold nanoseconds, whoever shows them divides.
+    /// A duration. Cells hold nanoseconds; readers convert.
     Seconds,
 }
 
 /// Which dashboard shows a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Board {
-    /// What everybody looks at first.
+    /// The main dashboard.
     Overview,
     /// How long requests take.
     Latency,
@@ -54,24 +54,24 @@ pub enum Board {
     Groups,
 }
 
-/// A metric as people see it.
+/// Description of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Metric {
-    /// Its whole name.
+    /// The full name.
     pub name: &'static str,
-    /// What it does over time.
+    /// The metric type.
     pub kind: Kind,
-    /// What its number means.
+    /// The unit.
     pub unit: Unit,
-    /// Its labels, in the order in which they are shown. `core` is known to whoever reads the cells of a core.
+    /// The labels in display order. The reader of a core's cells supplies `core`.
     pub labels: &'static [&'static str],
     /// One sentence.
     pub about: &'static str,
-    /// Where it is drawn.
+    /// The dashboard that shows it.
     pub board: Board,
 }
 
-/// What a cell holds now.
+/// The current value of a cell.
 #[derive(Clone, Copy, Debug)]
 pub enum Value<'a> {
     /// Of a counter or a gauge.
@@ -80,15 +80,15 @@ pub enum Value<'a> {
     Durations(&'a Durations),
 }
 
-/// Takes one value: of which metric, the value of the label that its cell knows, and what it is.
+/// Visitor that receives a metric, the cell's label value and the cell's value.
 pub type Visit<'v> = dyn FnMut(&'static Metric, Option<&'static str>, Value<'_>) + 'v;
 
-/// Anything that holds a value.
+/// A holder of a metric value.
 pub trait Cell {
-    /// What it does over time.
+    /// The metric type.
     const KIND: Kind;
 
-    /// Shows its value, or one per name.
+    /// Visits the value, or one per name.
     fn visit(&self, metric: &'static Metric, visit: &mut Visit<'_>);
 }
 
@@ -110,7 +110,7 @@ impl Counter {
         self.add(nanos(time));
     }
 
-    /// What it is now.
+    /// The current value.
     #[must_use]
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
@@ -136,7 +136,7 @@ impl Gauge {
         self.0.store(value, Ordering::Relaxed);
     }
 
-    /// Sets it to a number of things or bytes in memory.
+    /// Sets it to a count or size.
     #[inline]
     pub fn set_size(&self, value: usize) {
         self.set(u64::try_from(value).unwrap_or(u64::MAX));
@@ -148,7 +148,7 @@ impl Gauge {
         self.set(nanos(value));
     }
 
-    /// What it is now.
+    /// The current value.
     #[must_use]
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
@@ -169,7 +169,7 @@ pub const NAMES_MAX: usize = 128;
 /// The name and the cell of a number, once it has a value.
 type Named<C> = OnceLock<(&'static str, Box<C>)>;
 
-/// A cell for each of a small number of names, such as kinds of requests; made when its first value comes.
+/// A cell for each of a small number of names, such as kinds of requests; created on first use.
 #[derive(Debug)]
 pub struct ByName<C> {
     cells: Box<[Named<C>]>,
@@ -209,8 +209,8 @@ fn nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// Declares cells together with what they mean: the same lines make the struct, the text for scrapers, the reference, the
-/// dashboards. The sentence of a cell is its comment.
+/// Declares cells with their descriptions. One declaration yields the struct, the Prometheus text,
+/// the reference and the dashboards. A cell's doc comment is its help text.
 #[macro_export]
 macro_rules! meters {
     ($(#[$meta:meta])* $vis:vis struct $name:ident on $board:ident {
@@ -223,7 +223,7 @@ macro_rules! meters {
         }
 
         impl $name {
-            /// What the cells mean, in their order.
+            /// Descriptions of the cells, in order.
             pub const METRICS: &'static [$crate::meter::Metric] = &[$($crate::meter::Metric {
                 name: $metric,
                 kind: <$cell as $crate::meter::Cell>::KIND,

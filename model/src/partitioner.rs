@@ -1,7 +1,7 @@
 //! Which partition a record goes to.
 //!
 //! Owns: the choice by key.
-//! Never: remembers records; whoever writes without keys counts them.
+//! Never: keeps state; the caller counts keyless records.
 //! Invariants: a key goes to the same partition as with the Java client (murmur2).
 //! Source: `DefaultPartitioner` of Kafka's Java client; docs/design/kafka.md#record-batches.
 

@@ -1,25 +1,25 @@
-//! A table by numbers that are given out one after the other.
+//! A table indexed by sequentially allocated numbers.
 //!
 //! Owns: [`Table`], [`Number`].
-//! Never: used for few numbers, or for such that lie far from each other: a page that holds one value takes memory for 256.
-//! Invariants: a page without a value is given back; any number, also one from a damaged disk, costs one page and 1 MiB of
-//! places at most.
-//! Source: docs/performance.md#all-numbers (P15): a hash map of ten thousand entries costs two reads of memory that is in no cache, a page of
+//! Never: used for few or sparse keys: a page with one value takes memory for 256.
+//! Invariants: an empty page is freed; any key, even from a damaged disk, costs at most one page
+//! and 1 MiB of page slots.
+//! Source: performance.md P15: a hash map of ten thousand entries costs two reads of memory that is in no cache, a page of
 //! this one at most.
 
 use std::marker::PhantomData;
 
 use crate::map::FastMap;
 
-/// Values in one page: as many as a byte has values.
+/// Values per page, indexed by one byte.
 const PAGE: usize = 256;
 
-/// Pages found without a search: sixteen million numbers. A place for each that was ever used costs 16 bytes.
+/// Directly indexed pages, covering sixteen million keys. Each slot ever used costs 16 bytes.
 const NEAR_MAX: u64 = 1 << 16;
 
-/// A key that counts up.
+/// A sequentially allocated key.
 pub trait Number: Copy {
-    /// How many were given out before it.
+    /// The key's position in the sequence, from zero.
     fn number(self) -> u64;
 }
 
@@ -38,7 +38,7 @@ impl<T> Default for Page<T> {
     }
 }
 
-/// Values by numbers that lie close together. Small values, or boxes: a page has room for 256 of them.
+/// A map for dense keys. Values should be small or boxed, because a page holds 256.
 #[derive(Debug)]
 pub struct Table<K, T> {
     near: Vec<Option<Page<T>>>,
@@ -82,7 +82,7 @@ impl<K: Number, T> Table<K, T> {
         page?.slots[slot].as_mut()
     }
 
-    /// Gives a number a value; the one it had before.
+    /// Inserts a value and returns the previous one.
     pub fn insert(&mut self, key: K, value: T) -> Option<T> {
         let (number, slot) = place(key);
         let page = match near(number) {
@@ -120,7 +120,7 @@ impl<K: Number, T> Table<K, T> {
         Some(value)
     }
 
-    /// How many numbers have a value.
+    /// Number of entries.
     #[must_use]
     pub fn len(&self) -> usize {
         self.len
@@ -139,7 +139,7 @@ impl<K: Number, T> Table<K, T> {
     }
 }
 
-/// The page of a number, and its place there.
+/// The page of a key and its index in that page.
 #[inline]
 fn place<K: Number>(key: K) -> (u64, usize) {
     let number = key.number();
@@ -147,7 +147,7 @@ fn place<K: Number>(key: K) -> (u64, usize) {
     (number >> u8::BITS, usize::from(lowest))
 }
 
-/// Where a page is found without a search.
+/// The slot of a directly indexed page.
 #[inline]
 fn near(page: u64) -> Option<usize> {
     let at = usize::try_from(page).ok();

@@ -2,10 +2,11 @@
 //!
 //! Owns: the [`transitions!`](macro@crate::transitions) macro.
 //! Never: holds state itself.
-//! Invariants: a move that is not in the table cannot be made.
-//! Source: docs/design/style.md#rules.
+//! Invariants: a transition that is not in the table cannot be made.
+//! Source: style.md 6.2.
 
-/// Declares an enum whose moves are listed; `can_become` looks, `become_next` moves or panics.
+/// Declares an enum with its legal transitions. `can_become` checks one; `become_next` makes it or
+/// panics.
 #[macro_export]
 macro_rules! transitions {
     ($(#[$meta:meta])* $vis:vis enum $name:ident { $($(#[$vmeta:meta])* $state:ident => [$($next:ident),* $(,)?]),+ $(,)? }) => {

@@ -2,10 +2,9 @@
 //!
 //! Owns: [`Writer`], [`Reader`], the record envelope (kind, version, mandatory flag, length).
 //! Never: allocates more than the input holds; panics on input.
-//! Invariants: little-endian; what a writer wrote, a reader reads back. Files, metadata and messages between brokers are
-//! written with it.
-//! Source: docs/design/metadata.md#life-cycle (record versions), docs/design/storage.md#invariants (I11),
-//! ARCHITECTURE.md#invariants (A12). What a journal group is written with is inlined into
+//! Invariants: little-endian; every value round-trips. Files, metadata and messages between brokers
+//! are written with it.
+//! Source: reliability.md 1.10 (record versions) and I11, architecture.md A12. What a journal group is written with is inlined into
 //! `storage`: without it one group takes 360 instructions more (`perf/ratchet instructions`).
 
 use bytes::Bytes;
@@ -13,13 +12,13 @@ use bytes::Bytes;
 /// Why bytes could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// The bytes end inside a value of what is named.
+    /// The input ends inside the named value.
     #[error("{0} is cut short")]
     Truncated(&'static str),
     /// A length or count is over its bound.
     #[error("{what} of {len} is over the bound of {limit}")]
     TooLong {
-        /// What is too long.
+        /// Name of the value.
         what: &'static str,
         /// As announced.
         len: u64,
@@ -32,12 +31,12 @@ pub enum DecodeError {
     /// A tag, flag or combination that no version has.
     #[error("illegal {what}: {value}")]
     Illegal {
-        /// What.
+        /// Name of the value.
         what: &'static str,
         /// Its value.
         value: u64,
     },
-    /// A record that must be understood is not: it is from a newer release.
+    /// A mandatory record is unknown: it is from a newer release.
     #[error("record kind {kind} version {version} is not known and must not be skipped")]
     UnknownMandatory {
         /// Kind of record.
@@ -53,7 +52,7 @@ pub enum DecodeError {
     TrailingBytes(usize),
 }
 
-/// Header of one record: what it is and whether a reader may skip it.
+/// Header of one record: its kind and whether a reader may skip it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordKind {
     /// Number of the record type.
@@ -98,20 +97,20 @@ impl Writer {
         self.out.is_empty()
     }
 
-    /// Bytes so far, to look at.
+    /// The bytes written so far.
     #[must_use]
     #[inline]
     pub fn as_slice(&self) -> &[u8] {
         &self.out
     }
 
-    /// Forgets what was written and keeps the memory.
+    /// Clears the buffer and keeps its capacity.
     #[inline]
     pub fn clear(&mut self) {
         self.out.clear();
     }
 
-    /// Gives back memory beyond `len` bytes that is not used.
+    /// Frees unused capacity beyond `len` bytes.
     #[inline]
     pub fn shrink_to(&mut self, len: usize) {
         self.out.shrink_to(len);
@@ -175,7 +174,7 @@ impl Writer {
         self
     }
 
-    /// Zero bytes until the whole is `len` long.
+    /// Pads with zeros to a total length of `len`.
     ///
     /// # Panics
     /// If it is longer already.
@@ -189,7 +188,7 @@ impl Writer {
     /// Writes over bytes at `at` that were written before.
     ///
     /// # Panics
-    /// If there are not so many.
+    /// If the range has not been written yet.
     #[inline]
     pub fn overwrite(&mut self, at: usize, bytes: &[u8]) {
         let place = self.out.get_mut(at..at + bytes.len());
@@ -250,10 +249,10 @@ impl Writer {
     }
 }
 
-/// One record as it was found.
+/// One decoded record envelope.
 #[derive(Clone, Copy, Debug)]
 pub struct Record<'a> {
-    /// What it is.
+    /// Its kind and version.
     pub kind: RecordKind,
     /// Whether a reader that does not know it must refuse.
     pub is_mandatory: bool,
@@ -262,7 +261,7 @@ pub struct Record<'a> {
 }
 
 impl Record<'_> {
-    /// What to do with a record of unknown kind or version.
+    /// Skips a record of unknown kind or version.
     ///
     /// # Errors
     /// [`DecodeError::UnknownMandatory`] if it must not be skipped.
@@ -380,8 +379,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A count of elements of at least `bytes_each` bytes: no more than the rest can hold, so that the
-    /// caller may reserve room for it.
+    /// Reads a count of elements of at least `bytes_each` bytes. The count must fit the remaining
+    /// input, so the caller may allocate for it.
     ///
     /// # Errors
     /// [`DecodeError::Truncated`], [`DecodeError::TooLong`].

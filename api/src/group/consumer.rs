@@ -1,6 +1,6 @@
-//! The consumer protocol: one request with which a member lives, and what it is told.
+//! The consumer protocol: its heartbeat request and response.
 //!
-//! Owns: what a member says of itself, what it is to read, how tools see a group of such members.
+//! Owns: heartbeats, assignments and descriptions of such groups.
 //! Never: carries bytes that only clients understand.
 //! Invariants: a partition that is assigned to a member may be read by it at once.
 //! Source: docs/design/kafka.md#newer-protocols; KIP-848, KIP-1082.
@@ -12,18 +12,18 @@ use model::ids::{Generation, PartitionId, TopicId, TopicPartition};
 
 use crate::access::Principal;
 
-/// ConsumerGroupHeartbeat. What is `None` has not changed since the last one.
+/// ConsumerGroupHeartbeat. A field that is `None` has not changed since the last one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Beat {
     /// Group.
     pub group: String,
     /// Chosen by the client; empty if an old one lets the coordinator choose.
     pub member: String,
-    /// What the member wants.
+    /// The requested membership change.
     pub wish: Wish,
     /// Static membership (KIP-345).
     pub instance: Option<String>,
-    /// Where the client stands; shown only.
+    /// The client's rack, for display only.
     pub rack: Option<String>,
     /// Client id, shown by describe.
     pub client_id: String,
@@ -35,24 +35,24 @@ pub struct Beat {
     pub topics: Option<BTreeSet<String>>,
     /// Topics by regular expression; empty for none.
     pub pattern: Option<String>,
-    /// Who assigns: `uniform` or `range`.
+    /// The assignor: `uniform` or `range`.
     pub assignor: Option<String>,
-    /// What the member reads now.
+    /// The partitions that the member owns now.
     pub owned: Option<BTreeSet<TopicPartition>>,
     /// The guard fills this in: a regular expression matches only topics that this principal may describe.
     pub principal: Option<Arc<Principal>>,
 }
 
-/// What a member wants.
+/// The membership change that a heartbeat requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wish {
-    /// To become a member, or one again without any partition.
+    /// Join, or rejoin without any partition.
     Join,
-    /// To stay, in the epoch that it knows.
+    /// Stay in the given epoch.
     Stay(Generation),
     /// To be none any more.
     Leave,
-    /// To come back before its session ends; for static members.
+    /// Leave temporarily, until the session expires; for static members.
     Pause,
 }
 
@@ -61,11 +61,11 @@ pub enum Wish {
 pub struct Beaten {
     /// Its id.
     pub member: String,
-    /// The epoch that it has reached; without meaning for one who leaves.
+    /// The member's epoch; meaningless if it leaves.
     pub epoch: Generation,
     /// When to come again, ms.
     pub interval_ms: u32,
-    /// All that it may read, if that is news.
+    /// The full assignment, if the member needs an update.
     pub assignment: Option<BTreeSet<TopicPartition>>,
 }
 
@@ -83,7 +83,7 @@ pub struct AssignedTopic {
 /// Protocol that a member speaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
-    /// `JoinGroup` and its kin: a group that moves from one protocol to the other has members of both.
+    /// `JoinGroup` and related requests. A migrating group has members of both protocols.
     Classic,
     /// [`Beat`].
     Consumer,
@@ -108,22 +108,22 @@ pub struct ReaderView {
     pub topics: Vec<String>,
     /// Topics by regular expression.
     pub pattern: Option<String>,
-    /// What it reads, and what it has not given up yet.
+    /// Its partitions, including those not yet revoked.
     pub assignment: Vec<AssignedTopic>,
-    /// What it is going to read.
+    /// Its target assignment.
     pub target: Vec<AssignedTopic>,
     /// Protocol that it speaks.
     pub dialect: Dialect,
 }
 
-/// What describe shows of a group of the consumer protocol.
+/// Description of a group of the consumer protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadersView {
     /// Rises with every change of members, subscriptions or topics.
     pub epoch: Generation,
-    /// The epoch that the targets were made for.
+    /// The epoch of the target assignment.
     pub target_epoch: Generation,
-    /// Who assigns.
+    /// The assignor.
     pub assignor: &'static str,
     /// Members.
     pub members: Vec<ReaderView>,

@@ -128,7 +128,7 @@ pub struct Endpoint {
     pub port: u16,
 }
 
-/// What a member says about itself. In a heartbeat, `None` means unchanged.
+/// A member's attributes. In a heartbeat, `None` means unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Profile {
     /// Static instance id.
@@ -156,15 +156,15 @@ pub struct StreamsBeat {
     pub group: String,
     /// Member id, chosen by the client.
     pub member: String,
-    /// What the member wants.
+    /// The requested membership change.
     pub wish: Wish,
-    /// What the member says about itself.
+    /// The member's attributes.
     pub profile: Profile,
     /// Set exactly when the member joins.
     pub topology: Option<Topology>,
     /// The tasks that the member runs now.
     pub owned: Option<Tasks>,
-    /// How far its local state has got.
+    /// The changelog offsets of its local state.
     pub offsets: Option<TaskOffsets>,
     /// Where the changelogs of that state end.
     pub end_offsets: Option<TaskOffsets>,
@@ -252,21 +252,21 @@ pub struct ThreadView {
     pub member: String,
     /// Its epoch; `None` while a static member is away.
     pub epoch: Option<Generation>,
-    /// What it says about itself.
+    /// The member's attributes.
     pub profile: Profile,
     /// The epoch of the topology that it joined with.
     pub topology_epoch: i32,
-    /// How far its local state has got.
+    /// The changelog offsets of its local state.
     pub offsets: TaskOffsets,
     /// Where the changelogs of that state end.
     pub end_offsets: TaskOffsets,
     /// The tasks that it may run.
     pub tasks: Tasks,
-    /// The tasks that it is going to run.
+    /// Its target assignment.
     pub target: Tasks,
 }
 
-/// What describe shows of a streams group.
+/// Description of a streams group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StreamsView {
     /// Rises when members, topics or the number of standbys change.

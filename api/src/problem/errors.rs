@@ -1,7 +1,7 @@
-//! The problem that each error of the door is.
+//! Maps each API error to a problem.
 //!
 //! Owns: one row per variant.
-//! Never: hides what the error said: it is the detail.
+//! Never: drops the error's message: it becomes the detail.
 //! Invariants: every variant is named, so that a new one needs a row.
 //! Source: docs/design/gateway.md#http.
 

@@ -1,9 +1,9 @@
-//! Builds record batches: offset records, markers, what the command line produces, and tests.
+//! Builds record batches: offset records, markers, and records of the command line and of tests.
 //!
 //! Owns: [`BatchBuilder`], [`NewRecord`].
 //! Never: re-encodes a client's batch.
-//! Invariants: what it builds passes `BatchInfo::parse` and iterates back to the same records.
-//! Source: KIP-98, docs/design/kafka.md#record-batches.
+//! Invariants: a built batch passes `BatchInfo::parse` and iterates back to the same records.
+//! Source: KIP-98, kafka.md 3.1.
 
 use bytes::{BufMut, BytesMut};
 
@@ -63,7 +63,7 @@ impl<'a> NewRecord<'a> {
     }
 }
 
-/// Collects records and gives one batch with base offset 0 and no leader epoch, ready to be stamped.
+/// Collects records into one batch with base offset 0 and no leader epoch, ready to be stamped.
 #[derive(Clone, Debug)]
 pub struct BatchBuilder {
     /// Room for the header, then the records uncompressed.
@@ -139,7 +139,7 @@ impl BatchBuilder {
     ///
     /// # Errors
     /// [`BatchError::Inconsistent`] if the batch would exceed [`limits::BATCH_BYTES_MAX`] or
-    /// [`limits::BATCH_RECORDS_MAX`]; the builder is as it was.
+    /// [`limits::BATCH_RECORDS_MAX`]; the builder is unchanged.
     pub fn push(&mut self, record: &NewRecord<'_>) -> Result<(), BatchError> {
         self.push_at(self.next_delta, record)
     }
@@ -177,7 +177,8 @@ impl BatchBuilder {
         Ok(())
     }
 
-    /// Makes the batch reach to `last_offset_delta` at least, as one does whose last records were compacted away.
+    /// Extends the batch to at least `last_offset_delta`, as if compaction had removed its last
+    /// records.
     ///
     /// # Panics
     /// If `last_offset_delta` is `i32::MAX` or more.
@@ -191,7 +192,8 @@ impl BatchBuilder {
         self
     }
 
-    /// The finished batch. If the codec fails, which none does on memory, it is stored uncompressed.
+    /// Finishes the batch. If the codec fails, which none does in memory, the batch stays
+    /// uncompressed.
     #[must_use]
     pub fn build(mut self) -> BytesMut {
         if self.compression != Compression::None && self.records > 0 {

@@ -15,25 +15,26 @@ use super::view::{BatchError, Compression};
 
 pub use outline::check_outline;
 
-/// Largest zstd window accepted, as a power of two: 128 MiB, what level 22 of a producer announces and every consumer
-/// takes. The decoder reserves that much address space and touches as much of it as comes out.  spec: ADR-0014
+/// Largest accepted zstd window, as a power of two: 128 MiB. Level 22 announces it and every
+/// consumer accepts it. The decoder reserves that much address space but touches only as much as it
+/// outputs.  spec: ADR-0014
 const ZSTD_WINDOW_LOG_MAX: u32 = 27;
 
-/// Compression effort of zstd for batches built here; the library's own default.
+/// Compression level of zstd for batches built here; the library's own default.
 const ZSTD_LEVEL: i32 = 3;
 
-/// Most effort of zstd: beyond it a megabyte takes a data core more than a tenth of a second.
+/// Highest zstd level. Above it, one megabyte costs a data core more than 100 ms.
 const ZSTD_LEVEL_MAX: i32 = 12;
 
 /// Window of zstd when compressing, as a power of two: 2 MiB. The encoder's tables follow from it.
 const ZSTD_WINDOW_LOG: u32 = 21;
 
-/// How records are packed.
+/// Compression settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Packing {
-    /// By which codec.
+    /// The codec.
     pub codec: Compression,
-    /// With how much effort, in the codec's own scale; what it does not have is its nearest. `None` for the usual one.
+    /// The level on the codec's own scale, clamped to its range; `None` for the default.
     pub level: Option<i32>,
 }
 
@@ -69,7 +70,7 @@ impl Compression {
     }
 }
 
-/// Replaces `out` by what `input` decompresses to, at most `limit` bytes.
+/// Decompresses `input` into `out`, replacing its contents, up to `limit` bytes.
 ///
 /// # Errors
 /// [`BatchError::BadPayload`] if the input is malformed or has trailing bytes, [`BatchError::Oversized`] if it gives
@@ -105,7 +106,7 @@ pub fn compress(codec: Compression, input: &[u8], out: &mut Vec<u8>) -> Result<(
     compress_as(Packing { codec, level: None }, input, out)
 }
 
-/// As [`compress`], with the effort that is asked for where a codec knows more than one.
+/// Like [`compress`], at the requested level if the codec has levels.
 ///
 /// # Errors
 /// As [`compress`].
@@ -170,7 +171,7 @@ impl ReadStop {
     }
 }
 
-/// Appends everything `reader` gives to `out`; memory grows with what was really read.
+/// Appends all of `reader` to `out`. Memory grows only with the bytes read.
 fn read_bounded(reader: impl Read, out: &mut Vec<u8>, limit: usize) -> Result<(), ReadStop> {
     let one_more = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
     reader

@@ -1,14 +1,15 @@
-//! What a change in front of many bytes does to their CRC32C, without reading them again; sums of whole batches.
+//! Patches and combines CRC32C values without rereading the data.
 //!
 //! Owns: [`behind_zeros`], [`joined_crc`], [`crc_with_batch`].
 //! Never: computes the CRC of bytes; the `crc32c` crate does.
-//! Invariants: linear: the difference of two inputs of one length has the difference of their CRCs; what is joined is
-//! what reading all bytes again would give.
+//! Invariants: the CRC is linear: the XOR of two inputs of equal length maps to the XOR of their
+//! CRCs; a combined CRC equals the CRC of the concatenation.
 //! Source: RFC 3720 (polynomial); Knuth, TAOCP 2, 4.6.3 (powers by squaring).
 
 use super::view::{CRC_AT, CRC_FROM};
 
-/// From so many bytes on it is faster to join two CRCs than to read the bytes again. Measured: docs/investigations.
+/// From this size on it is faster to join two CRCs than to read the bytes again. Measured:
+/// docs/investigations.
 pub const JOINED_BYTES_MIN: usize = 4 * 1024;
 
 /// The Castagnoli polynomial without its highest term; the lowest bit is the highest power.
@@ -20,7 +21,7 @@ const ONE: u32 = 1 << 31;
 /// Bits of a length in bytes; no batch is longer.
 const LENGTH_BITS: usize = 32;
 
-/// Element `k` is x to the power of 8 times 2^k: what 2^k zero bytes multiply a CRC by.
+/// Element `k` is x to the power of 8 times 2^k: the factor for 2^k zero bytes.
 const ZERO_BYTES: [u32; LENGTH_BITS] = {
     // x to the power of 8.
     let mut power = ONE >> 8;
@@ -34,7 +35,7 @@ const ZERO_BYTES: [u32; LENGTH_BITS] = {
     table
 };
 
-/// The contribution of a difference `crc` to the CRC once `bytes` more bytes lie behind it.
+/// The contribution of a difference `crc` to the CRC once `bytes` more bytes follow it.
 pub(super) fn behind_zeros(crc: u32, bytes: u32) -> u32 {
     let powers = ZERO_BYTES
         .iter()
@@ -43,16 +44,16 @@ pub(super) fn behind_zeros(crc: u32, bytes: u32) -> u32 {
     powers.fold(crc, |shifted, (_, power)| product(shifted, *power))
 }
 
-/// The CRC32C of two parts, one behind the other, from theirs; `bytes` is the length of the second.
+/// Combines the CRC32C values of two consecutive parts. `bytes` is the length of the second.
 #[must_use]
 pub fn joined_crc(first: u32, second: u32, bytes: u32) -> u32 {
     behind_zeros(first, bytes) ^ second
 }
 
-/// The CRC32C of what has `before`, with one whole batch behind it.
+/// Extends the CRC32C `before` by one whole batch.
 ///
-/// The records of a long batch are not read: its own CRC, which was checked when it came, stands for them. So a sum
-/// that is written beside them also tells what happened to them in memory since then.
+/// For a long batch, its own CRC, verified on arrival, replaces reading the records. The stored
+/// checksum therefore also detects later corruption in memory.
 #[must_use]
 pub fn crc_with_batch(before: u32, batch: &[u8]) -> u32 {
     let stored = batch.get(CRC_AT..).and_then(<[u8]>::first_chunk::<4>);

@@ -1,7 +1,7 @@
 //! Walks every record of a batch to check what its header alone cannot show.
 //!
-//! Owns: [`deep_check`], the same within a caller's bound, and their result.
-//! Never: judges a topic's policy beyond the key rule it is given.
+//! Owns: [`deep_check`], its bounded variant, and their result.
+//! Never: checks a topic's policy beyond the key rule it is given.
 //! Invariants: `Ok` means that the batch decompresses within bounds and every record parses.
 //! Source: docs/design/kafka.md#validation ("deep" policy), docs/design/kafka.md#compaction.
 
@@ -9,7 +9,7 @@ use super::records::Records;
 use super::view::{BatchError, BatchInfo};
 use crate::limits;
 
-/// Records without key that are listed at most; a client needs the first few to see its mistake.
+/// Maximum number of keyless records listed. The first few show a client its mistake.
 pub const KEYLESS_LISTED_MAX: usize = 1_000;
 
 /// Whether records must have keys.
@@ -21,7 +21,7 @@ pub enum KeyRule {
     Required,
 }
 
-/// What walking the records showed.
+/// Result of checking every record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeepCheck {
     /// Largest timestamp of the records, ms; -1 means that none has one.
@@ -51,7 +51,7 @@ pub fn deep_check(batch: &[u8], info: &BatchInfo, keys: KeyRule) -> Result<DeepC
     deep_check_within(batch, info, keys, limits::DECOMPRESSED_BYTES_MAX)
 }
 
-/// As [`deep_check`], with a bound of the caller's on what the records may decompress to.
+/// Like [`deep_check`], with an explicit limit on the decompressed size.
 ///
 /// # Errors
 /// As [`deep_check`]; [`BatchError::Oversized`] beyond `bytes_max`.

@@ -15,13 +15,13 @@ use crate::ids::{ProducerEpoch, ProducerId};
 /// How a transaction ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Its records count.
+    /// The records become visible.
     Committed,
     /// Its records are skipped by readers of committed data.
     Aborted,
 }
 
-/// What a marker says besides whose transaction it ends, which is in the batch header.
+/// Contents of a marker. The batch header identifies the producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Marker {
     /// How the transaction ended.
@@ -56,7 +56,7 @@ impl Marker {
         builder.build()
     }
 
-    /// Reads the marker in `batch`; `None` if it is a control batch of another kind, or none.
+    /// Reads the marker in `batch`; `None` if it is any other kind of batch.
     ///
     /// # Errors
     /// [`BatchError::BadRecord`] if it claims to be a marker and is malformed.

@@ -100,7 +100,7 @@ impl<'a> Records<'a> {
         Self::open_within(batch, info, scratch, limits::DECOMPRESSED_BYTES_MAX)
     }
 
-    /// As [`Self::open`], with a bound of the caller's on what the records may decompress to.
+    /// Like [`Self::open`], with an explicit limit on the decompressed size.
     ///
     /// # Errors
     /// As [`Self::open`]; [`BatchError::Oversized`] beyond `bytes_max`.
@@ -243,7 +243,7 @@ fn take_header<'a>(bytes: &mut &'a [u8]) -> Option<(&'a [u8], Option<&'a [u8]>)>
     Some((key, value))
 }
 
-/// Takes a length and as many bytes; inner `None` for length -1, outer for anything impossible.
+/// Reads length-prefixed bytes. The inner `None` is length -1; the outer is malformed input.
 #[expect(
     clippy::option_option,
     reason = "malformed and null are different outcomes"

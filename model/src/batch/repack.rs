@@ -1,9 +1,10 @@
-//! A batch with its records packed in another way.
+//! Recompression of a batch.
 //!
 //! Owns: [`repack`], the only place where a client's records are compressed again.
-//! Never: changes a record, an offset, a timestamp, or what the header says of producer and transaction.
-//! Invariants: the records are the same bytes before and after; memory stays within the caller's bound and what it packs to.
-//! Source: docs/design/kafka.md#validation; KIP-390 (levels).
+//! Never: changes a record, an offset, a timestamp, or the producer and transaction fields.
+//! Invariants: the records are the same bytes before and after; memory stays within the caller's
+//! bound plus the compressed output.
+//! Source: kafka.md 3.2; KIP-390 (levels).
 
 use bytes::BytesMut;
 
@@ -12,10 +13,10 @@ use super::deep::{KeyRule, deep_check};
 use super::retain::put_together;
 use super::view::{BatchError, BatchInfo, Compression, HEADER_BYTES};
 
-/// The batch with its records packed as `packing` says; `None` if they take more than `bytes_max` bytes.
+/// Recompresses the batch with `packing`; `None` if the records exceed `bytes_max` bytes.
 ///
 /// # Errors
-/// The records cannot be read: nothing would be stored that nobody can read.
+/// The records cannot be decoded.
 pub fn repack(
     batch: &[u8],
     info: &BatchInfo,

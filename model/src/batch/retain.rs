@@ -2,9 +2,9 @@
 //!
 //! Owns: [`retain`] and [`hollow`], the only places that make a stored batch smaller.
 //! Never: changes a record, an offset or a timestamp.
-//! Invariants: offsets, epoch, producer and sequence stay; a record that stays is copied byte for byte; the largest timestamp is
-//! that of what stays.
-//! Source: docs/design/kafka.md#compaction, docs/design/kafka.md#compaction; KIP-98.
+//! Invariants: offsets, epoch, producer and sequence stay; a record that stays is copied byte for
+//! byte; the largest timestamp is that of the retained records.
+//! Source: kafka.md 3.6, messaging.md 2.4; KIP-98.
 
 use bytes::BytesMut;
 
@@ -22,10 +22,10 @@ const CODEC_AT: usize = 22;
 /// Position of the record count, four bytes.
 const COUNT_AT: usize = 57;
 
-/// What became of a batch.
+/// Result of filtering a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Retained {
-    /// Every record stays: the batch is as it was.
+    /// Every record stays: the batch is unchanged.
     All,
     /// Some stay.
     Some(BytesMut),
@@ -72,13 +72,13 @@ pub fn retain(
     )))
 }
 
-/// The batch without records: what is left of a producer's newest one, so that its sequence is known.
+/// Removes all records. A producer's newest batch is kept in this form to preserve its sequence.
 #[must_use]
 pub fn hollow(batch: &[u8]) -> BytesMut {
     put_together(batch, (&[], Compression::None), (0, -1))
 }
 
-/// The batch with another payload, packed by a codec, of so many records with this largest timestamp.
+/// Rebuilds the batch with a new payload, codec, record count and largest timestamp.
 pub(super) fn put_together(
     batch: &[u8],
     (payload, codec): (&[u8], Compression),

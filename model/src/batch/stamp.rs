@@ -51,7 +51,8 @@ pub fn clear_log_append_time(batch: &mut [u8]) {
     stamp_time(batch, |flags| flags & !ATTRIBUTE_LOG_APPEND_TIME, latest);
 }
 
-/// Clears attribute bit 4, because the transaction is committed and its marker goes, and corrects the CRC.
+/// Clears attribute bit 4, because the transaction is committed and its marker is removed, and
+/// corrects the CRC.
 ///
 /// # Panics
 /// As [`stamp_log_append_time`].
@@ -68,8 +69,8 @@ fn latest(batch: &[u8]) -> i64 {
     found.map_or(-1, |field| i64::from_be_bytes(*field))
 }
 
-/// Sets the largest timestamp, in milliseconds since the Unix epoch, to what the records were found to say, and
-/// corrects the CRC.
+/// Sets the largest timestamp, in milliseconds since the Unix epoch, to the value found in the
+/// records, and corrects the CRC.
 ///
 /// # Panics
 /// As [`stamp_log_append_time`].
@@ -77,8 +78,8 @@ pub fn stamp_max_timestamp(batch: &mut [u8], timestamp_ms: i64) {
     stamp_time(batch, |flags| flags, timestamp_ms);
 }
 
-/// The records are not read: the CRC is linear, so the difference that the header's change makes is moved
-/// behind the records and added to the stored value.
+/// The records are not read: the CRC is linear, so the header's difference is shifted past the
+/// records and added to the stored value.
 fn stamp_time(batch: &mut [u8], attributes: impl FnOnce(i16) -> i16, timestamp_ms: i64) {
     assert!(
         batch.len() >= HEADER_BYTES,

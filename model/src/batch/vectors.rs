@@ -1,4 +1,4 @@
-//! Batches that other clients wrote, as known answers for tests.
+//! Test vectors: batches written by other clients.
 //!
 //! Owns: reading `vectors.txt`.
 //! Never: part of the library; compiled for tests only.

@@ -1,6 +1,6 @@
 //! The 61-byte header of record batch v2, read and validated in place.
 //!
-//! Owns: [`BatchInfo`], what the broker needs to know of a batch without touching its records.
+//! Owns: [`BatchInfo`], the header fields that the broker needs.
 //! Never: looks at record contents; `records` does.
 //! Invariants: a `BatchInfo` exists only for a batch whose magic, length, CRC32C and counts were checked.
 //! Source: docs/design/kafka.md#record-batches, docs/design/kafka.md#validation.
@@ -14,7 +14,7 @@ use crate::offset::{LeaderEpoch, Offset};
 /// Bytes before the first record.
 pub const HEADER_BYTES: usize = 61;
 
-/// The only magic there is.
+/// The only supported magic.
 pub(super) const MAGIC: u8 = 2;
 /// Position of the leader epoch, right after the length field.
 pub(super) const LENGTH_UPTO: usize = 12;
@@ -36,7 +36,7 @@ pub(super) const ATTRIBUTE_CONTROL: i16 = 1 << 5;
 const RECORD_BYTES_MIN: i64 = 7;
 const HEADER_BYTES_U32: u32 = 61;
 const LENGTH_UPTO_U32: u32 = 12;
-/// A batch travels in a frame; the lower limit of a topic is judged where the topic is known.
+/// A batch must fit in a frame. The topic's own limit is checked where the topic is known.
 const TOTAL_MAX: u32 = 100 * 1024 * 1024;
 
 const _: () = assert!(HEADER_BYTES_U32 as usize == HEADER_BYTES);
@@ -46,7 +46,7 @@ const _: () = assert!(TOTAL_MAX as usize == limits::FRAME_BYTES_MAX);
 /// How the records of a batch are compressed (attribute bits 0 to 2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compression {
-    /// As they are.
+    /// Uncompressed.
     None,
     /// RFC 1952.
     Gzip,
@@ -69,10 +69,10 @@ pub struct BatchProducer {
     pub base_sequence: Option<BatchSequence>,
 }
 
-/// What the header of one validated batch says. All of it was checked against the bytes.
+/// The validated header of one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchInfo {
-    /// Whole length including the 12 bytes before and with the length field.
+    /// Total length, including the 12 bytes of base offset and length field.
     pub bytes: u32,
     /// As stored in the bytes: 0 from a client, the assigned one in a log.
     pub base_offset: Offset,
@@ -101,7 +101,7 @@ pub struct BatchInfo {
 }
 
 impl BatchInfo {
-    /// Reads and fully checks the one batch at the front of `bytes`; what follows it is not looked at.
+    /// Reads and fully checks the one batch at the front of `bytes`; trailing bytes are ignored.
     ///
     /// # Errors
     /// Any [`BatchError`] but `BadRecord`, `BadPayload` and `Oversized`: records are not walked.
@@ -162,7 +162,7 @@ impl BatchInfo {
         })
     }
 
-    /// Checks what only a client's produce must obey; batches of a log may break it after compaction.
+    /// Checks the rules for produced batches. Compacted batches in a log may break them.
     ///
     /// # Errors
     /// [`BatchError::Inconsistent`] with the rule that is broken.
@@ -222,7 +222,7 @@ impl BatchInfo {
     }
 }
 
-/// Checks what only a client's produce must obey; see [`BatchInfo::check_produced`].
+/// Checks the rules for produced batches; see [`BatchInfo::check_produced`].
 ///
 /// # Errors
 /// [`BatchError::Inconsistent`] with the rule that is broken.
@@ -230,20 +230,21 @@ pub const fn check_produced(info: &BatchInfo) -> Result<(), BatchError> {
     info.check_produced()
 }
 
-/// Whole length of the batch whose first bytes these are; `None` below 12 bytes or if the field is impossible.
+/// Total length of the batch that starts with these bytes; `None` below 12 bytes or if the field is
+/// impossible.
 #[must_use]
 pub fn batch_len(bytes: &[u8]) -> Option<usize> {
     total_len(bytes).ok().map(|total| total as usize)
 }
 
-/// The batches that lie one after another in a slice; stops after the first error.
+/// Iterates over consecutive batches in a slice and stops after the first error.
 #[derive(Clone, Debug)]
 pub struct Batches<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Batches<'a> {
-    /// Over all batches in `bytes`, each fully checked.
+    /// Iterates over all batches in `bytes`, each fully checked.
     #[must_use]
     pub const fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
@@ -272,7 +273,7 @@ impl<'a> Iterator for Batches<'a> {
 
 impl std::iter::FusedIterator for Batches<'_> {}
 
-/// Message sets v0 and v1 have their magic at the same place, so it is judged before anything else.
+/// Message sets v0 and v1 have their magic at the same place, so it is checked first.
 fn check_magic(bytes: &[u8]) -> Result<(), BatchError> {
     match bytes.get(MAGIC_AT) {
         Some(&MAGIC) => Ok(()),
@@ -338,7 +339,7 @@ impl RawHeader {
         }
     }
 
-    /// What fields must not say of each other, for a batch of `total` bytes.
+    /// Checks that the fields are consistent for a batch of `total` bytes.
     fn check(&self, total: u32) -> Result<(), BatchError> {
         let records = i64::from(self.records);
         if records > i64::from(limits::BATCH_RECORDS_MAX) {
@@ -426,7 +427,7 @@ pub enum BatchError {
     BadRecord {
         /// Index of the record in the batch.
         index: u32,
-        /// What is wrong.
+        /// The reason.
         why: &'static str,
     },
     /// Decompression failed.

@@ -1,9 +1,9 @@
-//! How long things took: counts per step of duration.
+//! Histograms of durations.
 //!
 //! Owns: [`Durations`], written by one thread; [`Summary`], the sum of several.
 //! Never: keeps single values.
-//! Invariants: 64 steps per power of two: a quantile is at most 1.6 % above the value it stands for.
-//! Source: docs/design/gateway.md#meters.
+//! Invariants: 64 buckets per power of two: a quantile is at most 1.6 % above the true value.
+//! Source: gateway.md 2.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,16 +12,16 @@ use crate::time::Instant;
 
 use super::{Cell, Counter, Kind, Metric, Slow, Value, Visit, nanos};
 
-/// Nanoseconds of the shortest step, as a power of two: 16 ns.
+/// Width of the smallest bucket, as a power of two: 16 ns.
 const UNIT_BITS: u32 = 4;
 /// Steps per power of two, as a power of two.
 const STEP_BITS: u32 = 6;
-/// Powers of two above the first steps: up to 68 s.
+/// Powers of two above the first buckets: up to 68 s.
 const POWERS: usize = 26;
 /// Cells of one histogram: 13.8 KB.
 const CELLS: usize = (POWERS + 1) * (1 << STEP_BITS);
 
-/// Counts of durations from 16 ns to 68 s; longer ones count as that.
+/// A histogram from 16 ns to 68 s. Longer durations count as 68 s.
 #[derive(Debug)]
 pub struct Durations {
     cells: Box<[AtomicU64]>,
@@ -42,7 +42,8 @@ impl Default for Durations {
 fn index(time: u64) -> usize {
     let units = time >> UNIT_BITS;
     let power = units.max(1).ilog2().saturating_sub(STEP_BITS);
-    // Above the first steps the leading bit is the same in a whole power, so it counts the powers by itself.
+    // Above the first buckets the leading bit is constant within a power of two, so it adds one
+    // power to the index.
     let at = (u64::from(power) << STEP_BITS) + (units >> power);
     usize::try_from(at).map_or(CELLS - 1, |at| at.min(CELLS - 1))
 }
@@ -56,19 +57,19 @@ fn end(index: usize) -> u64 {
 }
 
 impl Durations {
-    /// Counts one.
+    /// Records one duration.
     pub fn record(&self, time: Duration) {
         self.count(nanos(time));
     }
 
-    /// Counts what took from `start` to `end`.
+    /// Records the time from `start` to `end`.
     #[inline]
     pub fn record_span(&self, start: Instant, end: Instant) {
         self.count(end.as_nanos().saturating_sub(start.as_nanos()));
         self.slow.offer(start.as_nanos(), end.as_nanos());
     }
 
-    /// The newest of what took long.
+    /// The most recent slow spans.
     #[must_use]
     pub const fn slow(&self) -> &Slow {
         &self.slow
@@ -91,7 +92,7 @@ impl Cell for Durations {
     }
 }
 
-/// What several [`Durations`] say together, at one moment.
+/// A merged snapshot of several [`Durations`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     counts: Vec<u64>,
@@ -100,7 +101,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Adds what `durations` hold now.
+    /// Adds the current counts of `durations`.
     pub fn add(&mut self, durations: &Durations) {
         self.counts.resize(CELLS, 0);
         for (count, cell) in self.counts.iter_mut().zip(&durations.cells) {
@@ -111,26 +112,26 @@ impl Summary {
         self.sum = self.sum.wrapping_add(durations.sum.get());
     }
 
-    /// How many there are.
+    /// Number of samples.
     #[must_use]
     pub const fn count(&self) -> u64 {
         self.total
     }
 
-    /// Their sum.
+    /// Sum of the samples.
     #[must_use]
     pub const fn sum(&self) -> Duration {
         Duration::from_nanos(self.sum)
     }
 
-    /// How many were not longer than `limit`, to the step it lies in.
+    /// Number of samples up to `limit`, at bucket precision.
     #[must_use]
     pub fn count_upto(&self, limit: Duration) -> u64 {
         let steps = index(nanos(limit));
         self.counts.iter().take(steps).sum()
     }
 
-    /// The duration that `share` of them (0.5, 0.99) did not exceed; `None` if there are none.
+    /// The quantile `share` (0.5, 0.99); `None` without samples.
     #[must_use]
     pub fn quantile(&self, share: f64) -> Option<Duration> {
         #[expect(
@@ -148,7 +149,7 @@ impl Summary {
         step.map(|step| Duration::from_nanos(end(step)))
     }
 
-    /// What was added since `before`, an earlier summary of the same cells.
+    /// The samples added since `before`, an earlier summary of the same cells.
     #[must_use]
     pub fn since(&self, before: &Self) -> Self {
         let mut earlier = before.counts.iter().copied();

@@ -1,13 +1,13 @@
-//! The newest of what took long.
+//! The most recent slow spans.
 //!
 //! Owns: [`Slow`]: begin and end of the newest spans that were longer than a limit.
-//! Never: costs more than a comparison for what was quick.
+//! Never: costs more than a comparison for a fast span.
 //! Invariants: one thread writes; a reader sees a span whole or not at all.
 //! Source: docs/design/gateway.md#meters.
 
 use std::sync::atomic::{AtomicU64, Ordering, fence};
 
-/// Spans that are kept; whoever reads once a second misses none that matter.
+/// Spans kept: enough for a reader that polls once a second.
 const SLOTS: usize = 64;
 
 /// One span. `turn` is odd while it is written.
@@ -18,7 +18,7 @@ struct Slot {
     end: AtomicU64,
 }
 
-/// When something began and ended, ns by the cores' clock.
+/// Start and end of an operation, in ns on the cores' clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Span {
     /// Begin.
@@ -72,12 +72,12 @@ impl Slow {
         slot.turn.store(turn, Ordering::Release);
     }
 
-    /// From now on longer spans than this are kept, ns.
+    /// Sets the threshold above which spans are kept, in ns.
     pub fn set_limit(&self, nanos: u64) {
         self.limit.store(nanos, Ordering::Relaxed);
     }
 
-    /// Spans kept since the number `since` of the last call, and the number for the next.
+    /// Returns the spans after the cursor `since`, and the next cursor.
     #[must_use]
     pub fn read(&self, since: u64) -> (Vec<Span>, u64) {
         let next = self.next.load(Ordering::Acquire);

@@ -1,4 +1,4 @@
-//! Cells and what they add up to.
+//! Tests of cells and summaries.
 //!
 //! Owns: steps of durations, names of metrics.
 //! Never: part of the product.
@@ -26,7 +26,7 @@ fn a_quantile_is_at_most_two_percent_above_the_value_it_stands_for() {
             let time = Duration::from_nanos(nanos);
             let found = summary_of([time]).quantile(0.5).unwrap();
             let above = found.checked_sub(time).unwrap();
-            // Below a microsecond the steps are 16 ns long.
+            // Below a microsecond the buckets are 16 ns wide.
             let allowed = (time / 50).max(Duration::from_nanos(16));
             assert!(above <= allowed, "{time:?} is shown as {found:?}");
         }

@@ -1,4 +1,4 @@
-//! Places in a log as people write them.
+//! Log positions in user-facing syntax.
 //!
 //! Owns: [`Position`] and its forms.
 //! Never: guesses.
@@ -16,23 +16,23 @@ pub enum Position {
     End,
     /// `42`.
     At(i64),
-    /// `-10`: so many records before the end.
+    /// `-10`: ten records before the end.
     BeforeEnd(i64),
-    /// `+5`: so many records after the start.
+    /// `+5`: five records after the start.
     AfterStart(i64),
     /// `@2026-11-20T10:00`, `@1760000000000` or `@-2h`: by time, ms since the epoch.
     Time(i64),
 }
 
 impl Position {
-    /// The forms, for whoever wrote another.
+    /// The accepted forms, for error messages.
     pub const FORMS: &'static str =
         "start, end, 42, -10 (before the end), +5 (after the start), @-2h or @2026-11-20T10:00";
 
     /// Parses the forms above; kcat's `beginning`, `earliest`, `latest`, `s@ms` are accepted as well.
     #[must_use]
     pub fn parse(text: &str, now_ms: i64) -> Option<Self> {
-        // Without a sign of its own: `--5` is no place.
+        // The number must be unsigned: `--5` is invalid.
         let number = |text: &str| i64::try_from(text.parse::<u64>().ok()?).ok();
         let moment = |text: &str| moment_ms(text, now_ms).map(Self::Time);
         match text {

@@ -1,4 +1,4 @@
-//! Times as people write and read them.
+//! Parses and formats times for users.
 //!
 //! Owns: durations with units, dates in UTC, `-2h` for two hours ago.
 //! Never: reads a clock or a time zone.
@@ -86,7 +86,7 @@ fn date_of(days: i64) -> (i64, i64, i64) {
     let days = days + 719_468;
     let era = days.div_euclid(146_097);
     let day_of_era = days.rem_euclid(146_097);
-    // Leap days so far, so that what is left divides into years of 365 days.
+    // Leap days so far, so that the remainder divides into years of 365 days.
     let leaps = day_of_era / 1_460 - day_of_era / 36_524 + day_of_era / 146_096;
     let year_of_era = (day_of_era - leaps) / 365;
     let first = year_of_era * 365 + year_of_era / 4 - year_of_era / 100;

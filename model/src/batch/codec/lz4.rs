@@ -41,7 +41,7 @@ pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> Result<(), BatchError
     encoder.finish().map(|_| ()).map_err(|_| MALFORMED)
 }
 
-/// Whether `input` is one frame with nothing behind it, by its length fields alone.
+/// Whether `input` is one frame without trailing bytes, judged by its length fields alone.
 pub(super) fn is_whole(input: &[u8]) -> bool {
     whole_frame_len(input) == Some(input.len())
 }

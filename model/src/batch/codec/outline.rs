@@ -1,8 +1,9 @@
-//! Whether compressed records can be what they claim, from the outline of their frames alone.
+//! Checks the framing of compressed records without decompressing them.
 //!
 //! Owns: magic numbers, block lengths and ends of the four formats, read without decompressing.
 //! Never: promises that the content decompresses; `decompress` finds that out.
-//! Invariants: what `decompress` takes passes here; the work grows with the number of blocks, not with their bytes.
+//! Invariants: any input that `decompress` accepts passes here; the work grows with the number of
+//! blocks, not with their bytes.
 //! Source: RFC 1952, RFC 8878, LZ4 frame format 1.6, snappy framing of xerial; ADR-0014.
 
 use zstd::zstd_safe;
@@ -12,10 +13,10 @@ use super::{BatchError, Compression, lz4, snappy};
 const GZIP_MAGIC: [u8; 3] = [0x1f, 0x8b, 8];
 /// Header of 10 bytes, one empty block of 2, checksum and size of 4 each.
 const GZIP_BYTES_MIN: usize = 20;
-/// A deflated stream gives at most this much per byte.
+/// Maximum expansion ratio of deflate.
 const GZIP_GROWTH_MAX: u64 = 1_032;
 
-/// Judges the records of a batch by the outline of their frames.
+/// Checks the framing of a batch's compressed records.
 ///
 /// # Errors
 /// [`BatchError::BadPayload`] if they can never be decompressed.
@@ -34,7 +35,7 @@ pub fn check_outline(codec: Compression, input: &[u8]) -> Result<(), BatchError>
     }
 }
 
-/// The stream has no lengths inside: its first bytes and the size at its end are all there is.
+/// A gzip stream has no inner lengths, so only its header and trailing size can be checked.
 fn is_gzip(input: &[u8]) -> bool {
     let bytes = u64::try_from(input.len()).unwrap_or(u64::MAX);
     let most = bytes.saturating_mul(GZIP_GROWTH_MAX);

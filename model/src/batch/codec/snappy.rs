@@ -1,7 +1,7 @@
 //! Snappy, raw and in the xerial framing.
 //!
 //! Owns: framed output in 32 KiB blocks; framed or raw input.
-//! Never: trusts a block's announced length beyond what snappy can reach from the block's own bytes.
+//! Never: trusts a block's announced length beyond snappy's maximum expansion of its bytes.
 //! Invariants: no more than 22 bytes are reserved per byte of input.
 //! Source: snappy format description; framing of the Java client (snappy-java), raw form of librdkafka.
 
@@ -23,7 +23,7 @@ pub(super) fn decompress(input: &[u8], out: &mut Vec<u8>, limit: usize) -> Resul
     Blocks::new(input)?.try_for_each(|block| decompress_block(&mut decoder, block?, out, limit))
 }
 
-/// Whether the blocks end where `input` does and announce lengths they can have.
+/// Whether the blocks end where `input` does and announce plausible lengths.
 pub(super) fn is_whole(input: &[u8]) -> bool {
     let is_possible = |block: Result<&[u8], BatchError>| block.and_then(announced_len).is_ok();
     Blocks::new(input).is_ok_and(|mut blocks| blocks.all(is_possible))
@@ -67,13 +67,14 @@ impl<'a> Iterator for Blocks<'a> {
         if self.is_framed {
             return self.take_framed().transpose();
         }
-        // Once: a framed input that is empty has no block, and neither has what is left of a raw one.
+        // A raw input yields one block. Its empty rest then counts as a framed input without
+        // blocks.
         self.is_framed = true;
         Some(Ok(std::mem::take(&mut self.rest)))
     }
 }
 
-/// What follows the 16-byte stream header; `None` if `input` does not begin with its magic.
+/// The bytes after the 16-byte stream header; `None` if `input` does not begin with its magic.
 fn after_stream_header(input: &[u8]) -> Result<Option<&[u8]>, BatchError> {
     match input.strip_prefix(&MAGIC) {
         None => Ok(None),

@@ -1,4 +1,4 @@
-//! Batches of which some records stay, with every codec.
+//! Tests of record filtering with every codec.
 
 use super::*;
 use crate::batch::{BatchBuilder, BatchProducer, NewRecord, stamp_offset_epoch};

@@ -1,4 +1,4 @@
-//! What took long is kept whole.
+//! Tests that slow spans are never torn.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! Tests of outlines: nothing that decompresses is refused, and what cannot is.
+//! Tests that the framing check accepts valid input and rejects impossible input.
 
 use proptest::prelude::*;
 
