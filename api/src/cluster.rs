@@ -3,7 +3,7 @@
 //! Owns: [`ClusterCommand`] and [`ClusterReply`], and the view of the metadata quorum.
 //! Never: names a topic; `topic` does.
 //! Invariants: the quorum view was current on the control core when it answered.
-//! Source: kafka.md 1.4, 4.15; KIP-595, KIP-714.
+//! Source: docs/design/kafka.md#administration, docs/design/kafka.md#newer-protocols; KIP-595, KIP-714.
 
 use std::net::SocketAddr;
 

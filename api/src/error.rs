@@ -367,7 +367,7 @@ pub enum GroupError {
     Transaction(#[from] TransactionError),
 }
 
-/// Why a transaction command failed.  spec: kafka.md 4.10
+/// Why a transaction command failed.  spec: docs/design/kafka.md#transactions
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransactionError {
     /// The caller lacks a right.

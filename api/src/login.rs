@@ -4,7 +4,7 @@
 //! Never: carries a password in the clear beyond the step that checks it.
 //! Invariants: front ends pass tokens on and do not read them; a refusal does not reveal its
 //! reason.
-//! Source: security.md section 5; kafka.md 4.11.
+//! Source: docs/design/security.md#authentication; docs/design/security.md#authentication.
 
 use std::net::IpAddr;
 use std::sync::Arc;

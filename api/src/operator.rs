@@ -3,7 +3,7 @@
 //! Owns: [`Operator`]; [`Event`], a line of the broker's log as data; [`Setting`]; [`Finding`].
 //! Never: knows how any of it is shown.
 //! Invariants: nothing here waits for a data core or for the log's reader.
-//! Source: gateway.md sections 1 and 7.
+//! Source: docs/design/gateway.md#structure, docs/design/gateway.md#health-and-alerts.
 
 use std::io;
 use std::process::Child;

@@ -3,7 +3,7 @@
 //! Owns: [`PartitionCommand`] and [`PartitionReply`]: appends, fetches, lookups, deletion of records.
 //! Never: names more than one partition; front ends split and gather.
 //! Invariants: every command but a cancellation has one reply of its own kind.
-//! Source: architecture.md sections 5 and 6.
+//! Source: docs/design/runtime.md#contracts, ARCHITECTURE.md#produce.
 
 use bytes::{Bytes, BytesMut};
 use std::collections::BTreeSet;

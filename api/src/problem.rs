@@ -5,7 +5,7 @@
 //! Never: changes the meaning of a code from release to release.
 //! Invariants: codes are unique. 1xxx is about the request, 2xxx topics and metadata, 3xxx records,
 //! 4xxx groups, 5xxx storage, 6xxx access, 7xxx operations.
-//! Source: gateway.md section 3, RFC 9457, features.md 3.2 point 6.
+//! Source: docs/design/gateway.md#http, RFC 9457, docs/design/interface.md#errors.
 
 mod errors;
 #[cfg(test)]

@@ -4,7 +4,7 @@
 //! interface.
 //! Never: knows a limit; `broker::metadata` does.
 //! Invariants: a client is charged first and throttled afterwards; unpaid debt is never dropped.
-//! Source: kafka.md 4.14, security.md 8; KIP-13, KIP-124, KIP-546, KIP-599, KIP-612.
+//! Source: docs/design/kafka.md#quotas, docs/design/security.md#limits; KIP-13, KIP-124, KIP-546, KIP-599, KIP-612.
 
 use std::fmt::Debug;
 use std::net::IpAddr;

@@ -4,7 +4,7 @@
 //! Never: borrows; replies cross cores.
 //! Invariants: a reply belongs to its command's family; lists have one element per requested
 //! element, in request order.
-//! Source: architecture.md section 5, kafka.md section 4.
+//! Source: docs/design/runtime.md#contracts, docs/design/kafka.md#requests.
 
 use crate::{
     AclReply, AuditReply, ClusterReply, ConfigReply, CoordinatorReply, GroupReply, LoginReply,

@@ -4,7 +4,7 @@
 //! Never: changes anything, or makes a shard walk everything at once.
 //! Invariants: rows are sorted, so the caller resumes after the last one; rows created or deleted
 //! meanwhile may be missing.
-//! Source: gateway.md 2.
+//! Source: docs/design/gateway.md#meters.
 
 use model::ids::{PartitionId, ShardId, TopicPartition};
 use model::offset::Offset;

@@ -3,7 +3,7 @@
 //! Owns: [`TopicCommand`] and [`TopicReply`].
 //! Never: names a partition's records; `partition` does.
 //! Invariants: lists have one element per requested element, in request order.
-//! Source: kafka.md 4.6, 4.12.
+//! Source: docs/design/kafka.md#topics, docs/design/kafka.md#configs.
 
 use model::ids::{BrokerId, TopicId};
 

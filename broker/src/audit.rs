@@ -19,7 +19,7 @@ pub use chain::Chain;
 pub use outbox::{Outbox, Position};
 pub use verify::{Fault, Summary, Verifier};
 
-/// What stops while the audit log cannot be written.
+/// The operations that stop while the audit log cannot be written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Required {
     /// Nothing stops, and changes do not wait for the audit log.
@@ -31,7 +31,7 @@ pub enum Required {
     All,
 }
 
-/// What the operator configures about the audit log.
+/// Audit log settings.
 #[derive(Clone, Debug, Default)]
 pub struct AuditConfig {
     /// `audit.required`.

@@ -11,7 +11,7 @@ use model::ids::BrokerId;
 use crate::audit::AuditConfig;
 use crate::login::LoginConfig;
 
-/// Everything the operator sets that the core must know.
+/// The operator's settings that the core needs.
 #[derive(Clone, Debug)]
 pub struct BrokerConfig {
     /// This broker.
@@ -30,7 +30,7 @@ pub struct BrokerConfig {
     pub replication_factor_default: u16,
     /// `auto.create.topics.enable`.
     pub auto_create_topics: bool,
-    /// Accept a replication factor above the number of brokers and use what there is (docs/design/kafka.md#configs).
+    /// Accept a replication factor above the number of brokers and clamp it (docs/design/kafka.md#configs).
     pub clamp_replication_factor: bool,
     /// `offsets.topic.num.partitions`.
     pub offsets_partitions: u32,

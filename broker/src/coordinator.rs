@@ -1,10 +1,10 @@
 //! Host of coordinators: state that is kept in memory and in the log of an internal topic.
 //!
-//! Owns: which partitions this core coordinates and whether they are served; reading their logs; writes until they are
-//! reported; deadlines until they pass.
+//! Owns: the partitions that this core coordinates, their loading, pending writes and deadlines.
 //! Never: knows what a record, a command or a deadline means; its [`Guest`] does. Touches a log that it was not given.
-//! Invariants: a guest sees a command only when every record of its partition was replayed; what follows a write follows once:
-//! after it is durable, after it was refused, or when its partition is given up.
+//! Invariants: a guest sees a command only when every record of its partition was replayed; a
+//! write's continuation runs once, when the write is durable or refused or its partition is
+//! unloaded.
 //! Source: ARCHITECTURE.md#folders; docs/design/kafka.md#classic-groups.
 //!
 //! # How another guest joins
@@ -14,8 +14,8 @@
 //!    partitions of its topic in `sync_topic`. `policies` must keep that topic on the device and from expiring by age.
 //! 3. `api::Route` says by which key its commands find their partition; the shard puts that into [`Place`].
 //!
-//! Whatever shares `__consumer_offsets` and the names of groups, such as the consumer protocol of KIP-848, joins inside `group`
-//! instead: a partition has one guest.
+//! A feature that shares `__consumer_offsets` and the names of groups, such as the consumer
+//! protocol of KIP-848, joins inside `group` instead: a partition has one guest.
 
 mod desk;
 mod load;
@@ -52,7 +52,7 @@ pub trait Topics {
         None
     }
 
-    /// What somebody set for a group instead of the broker's own values.
+    /// A group's overrides of the broker's heartbeat settings.
     fn pace_of(&self, group: &str) -> Pace {
         let of = |key| self.group_config(group, key)?.parse().ok();
         Pace {
@@ -61,7 +61,8 @@ pub trait Topics {
         }
     }
 
-    /// Another one after every topic that was made, grew or went. There is nothing to do where nobody asks.
+    /// Changes whenever a topic is created, grown or deleted. The default suits guests that do not
+    /// use it.
     fn version(&self) -> TopicsVersion {
         TopicsVersion::default()
     }
@@ -77,26 +78,27 @@ pub trait Topics {
         true
     }
 
-    /// The first names after one, in order. There is nothing to do where nobody asks.
+    /// The next topic names after the given one, in order. The default suits guests that do not use
+    /// it.
     fn names_after(&self, name: &str, count: usize) -> Vec<String> {
         let _ = (name, count);
         Vec::new()
     }
 }
 
-/// How members of a group are to be heard of, where it is set.
+/// A group's heartbeat overrides.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Pace {
-    /// How often, in milliseconds.
+    /// The heartbeat interval, in milliseconds.
     pub interval_ms: Option<u32>,
-    /// How long they may be silent, in milliseconds.
+    /// The session timeout, in milliseconds.
     pub session_ms: Option<u32>,
 }
 
 /// Tells whether topics changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TopicsVersion {
-    /// Topics there are.
+    /// The number of topics.
     pub topics: usize,
     /// Partitions of all topics.
     pub partitions: u64,
@@ -106,14 +108,14 @@ pub struct TopicsVersion {
     pub acls: u64,
 }
 
-/// When, from where and for which partition a command came.
+/// The time, origin and partition of a command.
 #[derive(Clone, Copy, Debug)]
 pub struct Place {
     /// Both clocks.
     pub now: Now,
     /// Where the reply goes.
     pub origin: Origin,
-    /// The partition that keeps what the command is about.
+    /// The partition that stores the command's state.
     pub partition: TopicPartition,
 }
 
@@ -126,7 +128,7 @@ pub struct Replayed<'a> {
     pub value: Option<&'a [u8]>,
     /// Its own time.
     pub timestamp: Timestamp,
-    /// Whose transaction it is part of: it counts once that is committed.
+    /// The producer of its transaction. The record takes effect when that commits.
     pub transaction: Option<ProducerId>,
 }
 
@@ -135,35 +137,35 @@ pub struct Replayed<'a> {
 pub enum Unserved {
     /// Its records are being replayed.
     Loading,
-    /// Its records cannot all be read, so that what they said is not known. Clients should wait instead of looking the
-    /// coordinator up at once and coming back.
+    /// Some records are unreadable, so the state is unknown. Clients should back off before looking
+    /// up the coordinator again.
     Closed,
     /// Another core or broker coordinates it.
     Elsewhere,
 }
 
-/// The rules of one kind of state. What it wants done it leaves on its [`Desk`].
+/// A coordinator's state machine. It queues its outputs on its [`Desk`].
 pub trait Guest {
-    /// What follows a write.
+    /// The continuation of a write.
     type Then;
-    /// Whose deadline a wake-up is.
+    /// The key of a timer.
     type Timer: Clone + Ord;
-    /// What can be asked of it.
+    /// Its command type.
     type Command;
 
-    /// What it wants done.
+    /// Its output queue.
     fn desk(&self) -> &Desk<Self::Then, Self::Timer>;
 
-    /// What it wants done.
+    /// Its output queue.
     fn desk_mut(&mut self) -> &mut Desk<Self::Then, Self::Timer>;
 
     /// The records of a partition are about to be replayed.
     fn begin_load(&mut self, partition: TopicPartition);
 
-    /// Takes one record of a partition that loads, in log order. What cannot be understood is skipped.
+    /// Replays one record, in log order. Undecodable records are skipped.
     fn replay(&mut self, partition: TopicPartition, record: Replayed<'_>);
 
-    /// A transaction ended, in log order with the records that are replayed. There is nothing to do for who writes in none.
+    /// Replays a transaction marker, in log order. Guests without transactional writes ignore it.
     fn replay_end(&mut self, partition: TopicPartition, producer: ProducerId, outcome: Outcome) {
         let _ = (partition, producer, outcome);
     }
@@ -171,8 +173,8 @@ pub trait Guest {
     /// Every record was replayed: commands follow.
     fn finish_load(&mut self, now: Now, partition: TopicPartition, topics: &dyn Topics);
 
-    /// Forgets a partition, loaded or not, and answers whoever waits there. `writes` would have followed its writes,
-    /// which are not reported any more.
+    /// Drops a partition, loaded or not, and answers its waiters. `writes` holds the continuations
+    /// of its pending writes, which will not be reported.
     fn unload(&mut self, partition: TopicPartition, writes: Vec<Self::Then>);
 
     /// Carries out a command, now or after a write or a deadline.
@@ -191,7 +193,7 @@ pub trait Guest {
     fn handle_wake_up(&mut self, now: Now, wake_up: (Instant, Self::Timer), topics: &dyn Topics);
 }
 
-/// How far the state of a partition is.
+/// The load state of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Loading,
@@ -217,12 +219,12 @@ impl<G: Guest> Host<G> {
         }
     }
 
-    /// For what is no command of one partition.
+    /// The guest, for operations that are not commands to one partition.
     pub const fn guest(&self) -> &G {
         &self.guest
     }
 
-    /// For what is no command of one partition.
+    /// The guest, for operations that are not commands to one partition.
     pub const fn guest_mut(&mut self) -> &mut G {
         &mut self.guest
     }
@@ -242,13 +244,13 @@ impl<G: Guest> Host<G> {
         }
     }
 
-    /// Not every record of the partition can be read: it is served no more.
+    /// Stops serving a partition that has unreadable records.
     pub fn close(&mut self, partition: TopicPartition) {
         self.unload(partition);
         self.partitions.insert(partition, Stage::Closed);
     }
 
-    /// Gives a partition up: whoever waits there is answered.
+    /// Unloads a partition and answers its waiters.
     pub fn unload(&mut self, partition: TopicPartition) {
         if self.partitions.remove(&partition).is_some() {
             self.loads.retain(|load| load.partition != partition);
@@ -275,15 +277,15 @@ impl<G: Guest> Host<G> {
         }
     }
 
-    /// Whether every partition is served: without one a list of everything would be a lie.
+    /// Checks that every partition is served. A listing would otherwise be incomplete.
     ///
     /// # Errors
-    /// Why the first one is not.
+    /// The reason of the first partition that is not served.
     pub fn check_all(&self) -> Result<(), Unserved> {
         self.partitions.values().try_for_each(|stage| stage.check())
     }
 
-    /// Carries out a command about something that `place.partition` keeps.
+    /// Runs a command whose state is stored in `place.partition`.
     pub fn handle_command(&mut self, place: Place, command: G::Command, topics: &dyn Topics) {
         match self.check(place.partition) {
             Ok(()) => self.guest.handle_command(place, command, topics),
@@ -291,21 +293,21 @@ impl<G: Guest> Host<G> {
         }
     }
 
-    /// A write is durable. Unknown ones, of partitions given up, are ignored.
+    /// Handles a durable write. Writes of unloaded partitions are ignored.
     pub fn handle_written(&mut self, now: Now, write: WriteId) {
         if let Some(then) = self.guest.desk_mut().take_write(write) {
             self.guest.handle_written(now, write, then);
         }
     }
 
-    /// A write was refused. Unknown ones, of partitions given up, are ignored.
+    /// Handles a refused write. Writes of unloaded partitions are ignored.
     pub fn handle_not_written(&mut self, now: Now, write: WriteId) {
         if let Some(then) = self.guest.desk_mut().take_write(write) {
             self.guest.handle_not_written(now, write, then);
         }
     }
 
-    /// Lets every deadline that has passed take effect.
+    /// Fires all expired deadlines.
     pub fn handle_timeout(&mut self, now: Now, topics: &dyn Topics) {
         while let Some(wake_up) = self.guest.desk_mut().timers.pop(now.instant) {
             self.guest.handle_wake_up(now, wake_up, topics);

@@ -65,7 +65,7 @@ impl<T> Deadlines<T> {
     /// Takes a timer back before it is due.
     ///
     /// # Panics
-    /// If it is not set any more: a programming error that would cancel somebody else's timer later.
+    /// If it is not set any more: a programming error that would cancel another timer later.
     pub fn cancel(&mut self, timer: TimerId) -> T {
         let position = self.timers[timer.0].position;
         assert!(

@@ -79,7 +79,7 @@ impl Groups {
         self.skipped_records
     }
 
-    /// Where the groups of this core are counted.
+    /// The group metrics of this core.
     #[must_use]
     pub fn meters(&self) -> Arc<GroupMeters> {
         Arc::clone(&self.effects.meters)
@@ -92,13 +92,13 @@ impl Groups {
     /// Every group, if all partitions are served.
     ///
     /// # Errors
-    /// One is not: a list without its groups would be a lie.
+    /// A partition is not served, so the list would be incomplete.
     pub fn list(&self, served: Result<(), Unserved>) -> Result<Vec<GroupListing>, GroupError> {
         served?;
         Ok(self.groups.values().map(Group::listing).collect())
     }
 
-    /// Topics were deleted: their commits get tombstones. Every group is looked at once, however many topics.
+    /// Writes tombstones for the commits of deleted topics, in one pass over the groups.
     pub fn topics_deleted(&mut self, names: &BTreeSet<String>) {
         if names.is_empty() {
             return;
@@ -109,8 +109,8 @@ impl Groups {
         self.forget_topics(None, |topic| names.contains(topic));
     }
 
-    /// Gives commits to topics that do not exist their tombstones: a stop may have come between the deletion of
-    /// a topic and the tombstones. Called once after the shard's partitions are loaded.
+    /// Writes tombstones for commits to missing topics, in case the broker stopped right after a
+    /// topic's deletion. Called once after the shard's partitions are loaded.
     pub fn retain_topics(&mut self, topics: &dyn Topics) {
         self.forget_topics(None, |name| {
             topics.resolve(&TopicKey::Name(name.to_owned())).is_none()
@@ -151,7 +151,7 @@ impl Guest for Groups {
         }
     }
 
-    /// Commits that name another id than the present topic of their name has are left out.
+    /// Drops commits whose topic id differs from that of the current topic of that name.
     fn finish_load(&mut self, now: Now, partition: TopicPartition, topics: &dyn Topics) {
         let Some(mut loading) = self.loading.remove(&partition) else {
             return;

@@ -1,9 +1,9 @@
 //! The core: partitions, groups and metadata of one shard, pure.
 //!
-//! Owns: [`Shard`] and what it is made of.
+//! Owns: [`Shard`] and its components.
 //! Never: awaits, reads a clock, touches a file or a socket (A1).
-//! Invariants: `partition`, `group` and `metadata` do not import each other; `group` stands on `coordinator`; `shard` composes
-//! them.
+//! Invariants: `partition`, `group` and `metadata` do not import each other; `group` builds on
+//! `coordinator`; `shard` composes them.
 //! Source: docs/design/runtime.md#contracts, ARCHITECTURE.md#produce.
 #![forbid(unsafe_code)]
 

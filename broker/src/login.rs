@@ -2,8 +2,8 @@
 //!
 //! Owns: the steps of every mechanism, the budget of guesses, the cache of recent successes.
 //! Never: keeps a login between two steps: the front end brings it back in a parcel.
-//! Invariants: an unknown name takes the same steps as a known one; long checks are jobs (V4); the last step goes by the
-//! newest image, so a credential that was changed meanwhile opens nothing.
+//! Invariants: an unknown name takes the same steps as a known one; long checks are jobs (V4); the
+//! last step uses the newest image, so a credential that was changed meanwhile is refused.
 //! Source: docs/design/security.md#authentication; docs/design/security.md#authentication; ADR-0025.
 
 mod budget;
@@ -46,7 +46,7 @@ const CACHE_LIFETIME: Duration = Duration::from_secs(10 * 60);
 /// spec: RFC 7628 3.2.2
 const INVALID_TOKEN: &str = r#"{"status":"invalid_token"}"#;
 
-/// What the operator sets about logins.
+/// Login settings.
 #[derive(Clone, Debug, Default)]
 pub struct LoginConfig {
     /// `login.max-session`.
@@ -82,7 +82,7 @@ pub struct Logins {
     failure: Option<AuditEvent>,
 }
 
-/// The circumstances of one step.
+/// The context of one step.
 #[derive(Clone, Copy, Debug)]
 pub struct Scene<'a> {
     /// Both clocks.
@@ -91,11 +91,11 @@ pub struct Scene<'a> {
     pub address: IpAddr,
     /// Users and tokens.
     pub image: &'a Image,
-    /// Where logins are counted.
+    /// The login metrics.
     pub meters: &'a ShardMeters,
 }
 
-/// One proof on its way to a verdict.
+/// One login attempt.
 struct Attempt {
     mechanism: Mechanism,
     /// The claimed user or token id.
@@ -108,7 +108,7 @@ struct Attempt {
     since: Instant,
 }
 
-/// What a check has shown.
+/// The result of a successful check.
 #[derive(Clone)]
 enum Proven {
     /// The client knows the password of the verifier with this fingerprint.
@@ -116,7 +116,7 @@ enum Proven {
     Foreign(Identity),
 }
 
-/// What a front end keeps between two steps.
+/// The state that a front end keeps between two steps.
 enum Exchange {
     Challenged(Mechanism, Box<Challenge>),
     Waiting(Attempt, Evidence),
@@ -268,7 +268,8 @@ impl Logins {
         }
     }
 
-    /// No proof is looked at during a pause. A right one that passed would tell the guesser all he wants.
+    /// No credential is checked during a pause. Accepting a correct one would confirm an attacker's
+    /// guess.
     fn take_turn(
         &mut self,
         scene: Scene<'_>,
@@ -302,7 +303,8 @@ impl Logins {
         }
         attempt.count(&scene.meters.logins_throttled);
         self.note(scene, &attempt, Reason::Throttled);
-        // Kafka clients give up for good after a refusal. One that has not been wrong is only sent away.
+        // Kafka clients give up for good after a refusal. A client without a failed attempt is only
+        // disconnected.
         match self.budget.has_failed(now, &guesser) {
             true => LoginStep::Refused {
                 delay: REFUSAL_DELAY,
@@ -472,7 +474,8 @@ impl Logins {
         })
     }
 
-    /// A person can often choose his name at a provider. It must not give him the rights of a local user.
+    /// Users can often choose their name at a provider. It must not grant the rights of a local
+    /// user.
     fn foreign(&self, scene: Scene<'_>, identity: &Identity) -> Result<Principal, Reason> {
         let name = format!("{}{}", self.config.name_prefix, identity.name);
         if scene.image.user(&name).is_some() || self.config.reserved_names.contains(&name) {

@@ -91,12 +91,12 @@ pub struct TopicSpec {
     pub configs: Vec<(String, String)>,
 }
 
-/// A change to metadata, as it stands in the Raft log.
+/// A change to metadata, as stored in the Raft log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MetadataCommand {
     /// A broker started. An unclean start bumps the leader epoch of every partition it leads (docs/design/kafka.md#leader-epochs).
     RegisterBroker {
-        /// Who.
+        /// The broker.
         broker: BrokerId,
         /// This process.
         incarnation: [u8; 16],
@@ -117,7 +117,7 @@ pub enum MetadataCommand {
     CreateAcls(Vec<Acl>),
     /// Remove ACL entries.
     DeleteAcls(Vec<Acl>),
-    /// Keep the newest signed head of a broker's audit log, as its record reads.
+    /// Keep the newest signed head of a broker's audit log, verbatim.
     KeepAuditHead(BrokerId, String),
     /// Delete topics by id.
     DeleteTopics(Vec<TopicId>),
@@ -133,11 +133,11 @@ pub enum MetadataCommand {
     CreateToken(Box<tokens::Token>),
     /// Remove the access token with this id.
     RevokeToken(String),
-    /// Change what users log in with.
+    /// Change users' credentials.
     AlterUsers(Vec<UserChange>),
 }
 
-/// What a command gave; lists are in the command's order.
+/// The result of a command; lists are in the command's order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MetadataResult {
     /// To `RegisterBroker`.
@@ -148,7 +148,7 @@ pub enum MetadataResult {
     ProducerIds(ProducerId),
 }
 
-/// What a data core must do because the image changed.
+/// A change of the image that a data core must act on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// Topic and its partitions are new.
@@ -164,7 +164,7 @@ pub enum Change {
     /// Broker registrations or broker configs changed. Broker configs are defaults of topic configs, so
     /// the settings of every topic must be derived again.
     BrokersChanged,
-    /// Configs of a group or of a subscription changed; whoever goes by them looks them up.
+    /// Configs of a group or of a subscription changed; their users read them on demand.
     NamedConfigChanged,
     /// ACL entries came or went.
     AclsChanged,

@@ -64,7 +64,7 @@ use transactions::Errands;
 pub struct ShardConfig {
     /// This shard.
     pub shard: ShardId,
-    /// How many there are.
+    /// The number of cores.
     pub shards: u16,
     /// The operator's settings.
     pub broker: Arc<BrokerConfig>,
@@ -81,7 +81,7 @@ pub enum Input {
     Command {
         /// Where the reply goes.
         origin: Origin,
-        /// What is asked.
+        /// The command.
         command: Command,
     },
     /// An I/O of this shard's store ended.
@@ -111,9 +111,9 @@ pub enum Input {
 pub enum Output {
     /// Send a reply home.
     Reply {
-        /// Where to.
+        /// The destination.
         origin: Origin,
-        /// What.
+        /// The reply.
         reply: Reply,
     },
     /// Have a command carried out without judging it. The shard's own answers come back as [`Input::Answered`].

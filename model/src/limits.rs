@@ -17,7 +17,7 @@ pub const BATCH_BYTES_DEFAULT: u32 = 1_048_588;
 /// Hard limit on the bytes of a batch, regardless of `max.message.bytes`: it must fit in a frame.
 pub const BATCH_BYTES_MAX: u32 = 100 * 1024 * 1024;
 
-/// Bytes a batch may decompress to, which stops decompression bombs. reliability.md 4.2.
+/// Bytes a batch may decompress to, which stops decompression bombs. docs/design/runtime.md#limits.
 pub const DECOMPRESSED_BYTES_MAX: usize = 128 * 1024 * 1024;
 
 /// Maximum bytes of records that are recompressed to the topic's codec. This size blocks a data
@@ -119,7 +119,7 @@ pub mod guest {
     pub const SURVEY_COMMITS_MAX: usize = 1_024;
 }
 
-/// Limits of the HTTP thread. gateway.md 3.
+/// Limits of the HTTP thread. docs/design/gateway.md#http.
 pub mod http {
     use std::time::Duration;
 

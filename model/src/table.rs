@@ -4,7 +4,7 @@
 //! Never: used for few or sparse keys: a page with one value takes memory for 256.
 //! Invariants: an empty page is freed; any key, even from a damaged disk, costs at most one page
 //! and 1 MiB of page slots.
-//! Source: performance.md P15: a hash map of ten thousand entries costs two reads of memory that is in no cache, a page of
+//! Source: docs/performance.md#all-numbers (P15): a hash map of ten thousand entries costs two reads of memory that is in no cache, a page of
 //! this one at most.
 
 use std::marker::PhantomData;

@@ -3,7 +3,7 @@
 //! Owns: the [`transitions!`](macro@crate::transitions) macro.
 //! Never: holds state itself.
 //! Invariants: a transition that is not in the table cannot be made.
-//! Source: style.md 6.2.
+//! Source: docs/design/style.md#rules.
 
 /// Declares an enum with its legal transitions. `can_become` checks one; `become_next` makes it or
 /// panics.

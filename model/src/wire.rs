@@ -4,7 +4,8 @@
 //! Never: allocates more than the input holds; panics on input.
 //! Invariants: little-endian; every value round-trips. Files, metadata and messages between brokers
 //! are written with it.
-//! Source: reliability.md 1.10 (record versions) and I11, architecture.md A12. What a journal group is written with is inlined into
+//! Source: docs/design/metadata.md#life-cycle (record versions), docs/design/storage.md#invariants (I11),
+//! ARCHITECTURE.md#invariants (A12). What a journal group is written with is inlined into
 //! `storage`: without it one group takes 360 instructions more (`perf/ratchet instructions`).
 
 use bytes::Bytes;

@@ -3,7 +3,7 @@
 //! Owns: the walk over `fuzz/corpus/batch` and `fuzz/corpus/codec`.
 //! Never: needs a fuzzer: the bodies of the targets depend on this crate only.
 //! Invariants: an input that once failed stays fixed.
-//! Source: reliability.md 4.3.
+//! Source: docs/design/testing.md#fuzzing.
 
 #![expect(clippy::expect_used, reason = "a test reports by panicking")]
 #![expect(

@@ -31,7 +31,8 @@ pub struct Chain {
 }
 
 impl Chain {
-    /// Continues behind the last record of the topic, or behind the head of the metadata if the topic does not go further.
+    /// Continues after the last record of the topic, or after the head of the metadata if the topic
+    /// does not go further.
     #[must_use]
     pub fn resume(broker: BrokerId, last: Option<&[u8]>, head: Option<&str>) -> Self {
         let place = |record: &[u8]| {

@@ -2,7 +2,7 @@
 //!
 //! Owns: the merging of equal events, the queue and its bounds, the pace of attempts.
 //! Never: drops an event without counting it; lets a flood of denials push a change out.
-//! Invariants: one append is on its way at a time; an entry leaves the queue when it is durable.
+//! Invariants: one append is in flight at a time; an entry leaves the queue when it is durable.
 //! Source: ADR-0023.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -34,11 +34,11 @@ const CHANGES_WINDOW: Duration = Duration::from_secs(60);
 /// Bytes of each text of an entry.
 const TEXT_BYTES_MAX: usize = 1_024;
 
-/// A place in the sequence of all entries of a core.
+/// A position in the sequence of all entries of a core.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position(u64);
 
-/// The events that wait.
+/// The pending events.
 #[derive(Debug)]
 pub struct Outbox {
     /// The events of this second, each with its order of arrival, first time and count.
@@ -52,7 +52,7 @@ pub struct Outbox {
     queue: VecDeque<(AuditEntry, bool)>,
     changes_waiting: usize,
     is_stopping: bool,
-    /// The entries at the front of the queue that are on their way.
+    /// The entries at the front of the queue that are in flight.
     sent: usize,
     send_at: Instant,
     durable: Position,
@@ -83,7 +83,7 @@ impl Outbox {
         }
     }
 
-    /// Takes an event that is written within a second.
+    /// Queues an event that is written within a second.
     pub fn note(&mut self, now: Now, mut event: AuditEvent) {
         clip_event(&mut event);
         let is_denial = event.result != AuditResult::Allowed;
@@ -103,7 +103,7 @@ impl Outbox {
         }
     }
 
-    /// Whether even the event of something that was allowed would be dropped.
+    /// Whether even an `Allowed` event would be dropped.
     #[must_use]
     pub fn is_crowded(&self) -> bool {
         self.events_waiting() >= 2 * WAITING_MAX
@@ -115,7 +115,8 @@ impl Outbox {
         self.flush();
     }
 
-    /// Takes changes, which are written at once and never merged. They are durable once [`Self::durable`] reaches the result.
+    /// Queues changes, which are written at once and never merged. They are durable once
+    /// [`Self::durable`] reaches the result.
     ///
     /// # Errors
     /// Too many changes wait, or `user` has made too many; none was taken. An admin comes as `None`.

@@ -13,18 +13,18 @@ use serde_json::Value;
 
 use super::chain::{HEAD, SIGNATURE};
 
-/// The first thing that is wrong with a chain.
+/// The first fault in a chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     /// The bytes are not a record.
     #[error("record {0} is not an audit record of version 1")]
     Unreadable(u64),
-    /// Another number stands where this one belongs.
+    /// A record has the wrong sequence number.
     #[error("record {expected} is missing or out of order: record {found} stands in its place")]
     Misplaced {
-        /// The number that belongs there.
+        /// The expected number.
         expected: u64,
-        /// The number that is there.
+        /// The number found.
         found: u64,
     },
     /// The next record holds another hash of it.
@@ -51,7 +51,7 @@ pub enum Fault {
         "the log begins behind head {0}: it was cut at the front, or audit.retention has passed since that head"
     )]
     BeginsLate(u64),
-    /// Anybody can make a chain without a head.
+    /// The chain has no signed head, so it proves nothing.
     #[error("the log has no signed head, so it proves nothing")]
     Unsigned,
 }
@@ -65,9 +65,10 @@ pub struct Summary {
     pub since: String,
     /// The `seq` of its last head.
     pub signed_last: u64,
-    /// The number of records behind that head.
+    /// The number of records after that head.
     pub unsigned: u64,
-    /// Records that a start of the broker found behind the last head. A crash leaves such records, and so does a forger.
+    /// Records that a start of the broker found after the last head. A crash leaves such records,
+    /// and so does a forger.
     pub unproven: Vec<Range<u64>>,
 }
 
@@ -100,7 +101,7 @@ impl Verifier {
     /// Demands that the chain contains a head that was kept elsewhere.
     ///
     /// # Errors
-    /// It is no head of this key, or contradicts another one.
+    /// The head is not signed by this key, or contradicts another one.
     pub fn await_head(&mut self, head: &[u8]) -> Result<(), Fault> {
         let (seq, _) = read(head).ok_or(Fault::Unreadable(0))?;
         self.check_signature(seq, head)?;

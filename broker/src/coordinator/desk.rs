@@ -1,8 +1,8 @@
-//! What a guest asks of its host.
+//! A guest's output queue.
 //!
 //! Owns: answers and appends that were not taken yet, writes that were not reported yet, wake-ups.
-//! Never: looks into a record; decides what follows a write.
-//! Invariants: every write has its entry until it is reported or its partition is given up.
+//! Never: looks into a record; interprets a continuation.
+//! Invariants: every write has its entry until it is reported or its partition is unloaded.
 //! Source: docs/design/runtime.md#contracts.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -20,7 +20,7 @@ use super::timers::Timers;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WriteId(pub u64);
 
-/// Numbers up to here are free for what was read when a partition was loaded: it is older than every write.
+/// Ids up to this value are reserved for replayed records, which are older than every write.
 const LOADED_MAX: u64 = 1 << 48;
 
 /// Bits of a write's number below its series.
@@ -33,7 +33,7 @@ impl WriteId {
         Self(series << SERIES_SHIFT | number)
     }
 
-    /// The series of the desk that it was left on.
+    /// The series of the desk that issued it.
     #[must_use]
     pub const fn series(self) -> u64 {
         self.0 >> SERIES_SHIFT
@@ -49,30 +49,31 @@ pub struct Record {
     pub value: Option<Bytes>,
 }
 
-/// What is to be carried out.
+/// An action for the host.
 #[derive(Debug)]
 pub enum Output {
     /// Answer a command.
     Reply {
-        /// Where to.
+        /// The destination.
         origin: Origin,
-        /// What.
+        /// The reply.
         reply: Reply,
     },
-    /// Append these records, in one batch, to this partition; report what became of them.
+    /// Append these records, in one batch, to this partition; report the outcome.
     Append {
         /// Correlation.
         write: WriteId,
-        /// Where to.
+        /// The partition.
         partition: TopicPartition,
         /// At least one.
         records: Vec<Record>,
-        /// In whose transaction.
+        /// The producer, if the write is transactional.
         producer: Option<Identity>,
     },
 }
 
-/// Where a guest leaves what it wants done. `Then` is what follows a write, `Timer` whose deadline a wake-up is.
+/// A guest's output queue. `Then` is the continuation of a write, and `Timer` is the key of a
+/// timer.
 #[derive(Debug)]
 pub struct Desk<Then, Timer> {
     /// Deadlines.
@@ -83,7 +84,8 @@ pub struct Desk<Then, Timer> {
 }
 
 impl<Then, Timer> Desk<Then, Timer> {
-    /// An empty desk. A report says nothing but the number of a write: `series` keeps those of a shard's guests apart.
+    /// An empty desk. Reports carry only a write id, so `series` distinguishes the guests of a
+    /// shard.
     #[must_use]
     pub fn new(series: u8) -> Self {
         Self {
@@ -140,13 +142,13 @@ impl<Then, Timer> Desk<Then, Timer> {
         self.outputs.pop_front()
     }
 
-    /// What follows a write that is reported; `None` if its partition was given up.
+    /// Takes the continuation of a reported write; `None` if its partition was unloaded.
     pub fn take_write(&mut self, write: WriteId) -> Option<Then> {
         self.writes.remove(&write).map(|(_, then)| then)
     }
 
-    /// Takes what would have followed the writes of a partition that is given up, oldest first. What was not handed out yet
-    /// is written no more: the log is another's now.
+    /// Takes the continuations of an unloaded partition, oldest first. Queued appends are dropped,
+    /// because the log has a new owner.
     pub fn take_writes_of(&mut self, partition: TopicPartition) -> Vec<Then> {
         self.outputs.retain(|output| match output {
             Output::Reply { .. } => true,
@@ -156,7 +158,7 @@ impl<Then, Timer> Desk<Then, Timer> {
         of_partition.map(|(_, (_, then))| then).collect()
     }
 
-    /// Whether no write is on its way.
+    /// Whether no write is in flight.
     #[cfg(test)]
     pub fn is_idle(&self) -> bool {
         self.writes.is_empty()

@@ -1,9 +1,10 @@
 //! Reading the logs of partitions that were taken over.
 //!
-//! Owns: how far each was read.
+//! Owns: the read position of each.
 //! Never: understands a record.
-//! Invariants: a partition is read from its log start to its high watermark before it is served; one call reads a bounded
-//! part; what cannot be read whole is closed, not served in part.
+//! Invariants: a partition is read from its log start to its high watermark before it is served;
+//! one call reads a bounded part; a partition with unreadable records is closed, not served in
+//! part.
 //! Source: docs/design/kafka.md#classic-groups; docs/design/kafka.md#internal-topics.
 
 use bytes::Bytes;
@@ -28,7 +29,7 @@ pub(super) struct Load {
     log: LogId,
     pub(super) partition: TopicPartition,
     next: Offset,
-    /// A read of the device is on its way.
+    /// A disk read is in flight.
     is_waiting: bool,
 }
 
@@ -52,14 +53,14 @@ impl<G: Guest> Host<G> {
         self.loads.iter().any(|load| !load.is_waiting)
     }
 
-    /// The device gave what a read of this log waited for.
+    /// Resumes a load whose disk read has completed.
     pub fn handle_readable(&mut self, log: LogId) {
         for load in self.loads.iter_mut().filter(|load| load.log == log) {
             load.is_waiting = false;
         }
     }
 
-    /// Replays a bounded part of what loads; true if that was the last of it.
+    /// Replays a bounded part of the loading partitions; `true` if that finished them.
     pub fn load(&mut self, now: Now, store: &mut Store, topics: &dyn Topics) -> bool {
         for _ in 0..STEPS_MAX {
             let at = self.loads.iter().position(|load| !load.is_waiting);
@@ -115,7 +116,7 @@ impl<G: Guest> Host<G> {
         }
     }
 
-    /// What cannot be read must not be forgotten silently: the partition stays closed.
+    /// Closes the partition, so that unreadable state is not silently lost.
     fn give_up_load(&mut self, load: Load) -> Option<Load> {
         self.close(load.partition);
         None

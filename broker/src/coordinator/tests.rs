@@ -1,4 +1,4 @@
-//! What a guest is told, and when.
+//! Tests of the calls that a guest receives.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use storage::LogId;
 
 use super::*;
 
-/// Writes down what it is told. Every command writes a record, every write sets a deadline one second later.
+/// Records its calls. Every command writes a record, every write sets a deadline one second later.
 #[derive(Debug)]
 struct Diary {
     desk: Desk<u64, u64>,
@@ -107,7 +107,7 @@ fn host(series: u8) -> Host<Diary> {
     })
 }
 
-/// One that serves partitions 0 and 1.
+/// A host that serves partitions 0 and 1.
 fn serving(series: u8) -> Host<Diary> {
     let mut host = host(series);
     for number in 0..2 {

@@ -13,11 +13,11 @@ use std::collections::BTreeSet;
 
 use model::time::Instant;
 
-/// A point in time that may move, and the wake-up that stands for it.
+/// A movable deadline and its scheduled wake-up.
 #[derive(Debug, Default)]
 pub struct Deadline {
     due: Option<Instant>,
-    /// Where in the set the wake-up is; never later than `due`.
+    /// The time of the scheduled wake-up; never later than `due`.
     armed: Option<Instant>,
 }
 
@@ -27,13 +27,13 @@ impl Deadline {
         self.due = None;
     }
 
-    /// Whether it is due some time.
+    /// Whether the deadline is set.
     pub const fn is_set(&self) -> bool {
         self.due.is_some()
     }
 }
 
-/// Wake-ups in order; `K` says whose deadline each stands for.
+/// Wake-ups in order; `K` identifies each one's deadline.
 #[derive(Debug)]
 pub struct Timers<K> {
     set: BTreeSet<(Instant, K)>,
@@ -61,7 +61,7 @@ impl<K: Clone + Ord> Timers<K> {
         self.set.insert((due, key));
     }
 
-    /// Takes the wake-up out: its owner goes away.
+    /// Removes the wake-up before its owner is dropped.
     pub fn disarm(&mut self, deadline: &mut Deadline, key: K) {
         deadline.due = None;
         if let Some(armed) = deadline.armed.take() {

@@ -1,16 +1,17 @@
 //! Fields of the records that Kafka's coordinators write, in both of their forms.
 //!
-//! Owns: writing and reading texts, bytes, counts and tagged fields; what is wrong with a record.
+//! Owns: writing and reading texts, bytes, counts and tagged fields; decode errors.
 //! Never: knows a record.
-//! Invariants: nothing that is read panics or takes more memory than its bytes; every text fits a 16-bit length.
+//! Invariants: decoding never panics or allocates more than the input size; every text fits a
+//! 16-bit length.
 //! Source: docs/format.md#committed-offsets; KIP-482 (the flexible form).
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-/// Bytes of a text: what a 16-bit length can say.
+/// Maximum bytes of a string with a 16-bit length.
 pub const TEXT_BYTES_MAX: usize = i16::MAX as usize;
 
-/// Tagged fields of one structure; more is no record of Kafka's.
+/// Tagged fields of one structure; Kafka never writes more.
 const TAGS_MAX: u32 = 64;
 
 /// Why a record could not be understood.
@@ -36,7 +37,7 @@ pub fn put_text(out: &mut BytesMut, text: &str) {
     out.put_slice(text.as_bytes());
 }
 
-/// A text with its length plus one in front, seven bits per byte.
+/// Writes a compact string: its length plus one as a varint, then the bytes.
 pub fn put_compact_text(out: &mut BytesMut, text: &str) {
     let length = u32::try_from(text.len()).unwrap_or(u32::MAX);
     assert!(
@@ -107,7 +108,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Of bytes in the flexible form: what is inside a tagged field.
+    /// A reader in the flexible form, for the contents of a tagged field.
     pub const fn flexible(bytes: &'a [u8]) -> Self {
         Self {
             rest: bytes,
@@ -115,10 +116,11 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Of a value and the version that it begins with: up to `flexible`, which is the first in the other form.
+    /// A reader for a value, and the value's version. `flexible` is the highest supported version
+    /// and the first flexible one.
     ///
     /// # Errors
-    /// It has another version, or none.
+    /// The version is missing or unsupported.
     pub fn of_value(bytes: &'a [u8], flexible: i16) -> Result<(Self, i16), RecordError> {
         let mut reader = Self::new(bytes);
         let version = reader.i16().ok_or(RecordError::Malformed)?;
@@ -171,14 +173,14 @@ impl<'a> Reader<'a> {
         None
     }
 
-    /// So many bytes.
+    /// Reads a fixed number of bytes.
     pub fn take(&mut self, length: usize) -> Option<&'a [u8]> {
         let (head, rest) = self.rest.split_at_checked(length)?;
         self.rest = rest;
         Some(head)
     }
 
-    /// Elements of an array. Every element takes bytes, so a lying count ends with the input.
+    /// Elements of an array. Every element takes bytes, so a false count ends with the input.
     pub fn count(&mut self) -> Option<usize> {
         match self.form {
             Form::Classic => usize::try_from(self.i32()?).ok(),

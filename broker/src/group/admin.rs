@@ -1,4 +1,4 @@
-//! What tools ask for: describe, list, delete a group, delete offsets.
+//! Group administration: describe, list, delete a group, delete offsets.
 //!
 //! Owns: the views and the conditions of deletion.
 //! Never: removes anything before its tombstone is durable.
@@ -21,7 +21,7 @@ use super::state::{Group, Member, Phase};
 use super::subscription::CONSUMER_PROTOCOL_TYPE;
 use crate::coordinator::Topics;
 
-/// A group nobody knows.
+/// The view of an unknown group.
 pub(super) fn unknown_view(group: String) -> GroupView {
     GroupView {
         group,
@@ -35,7 +35,7 @@ pub(super) fn unknown_view(group: String) -> GroupView {
 }
 
 impl Group {
-    /// As describe shows it; protocol and metadata only when they are settled.
+    /// The view for DescribeGroups. Protocol and metadata appear only once they are settled.
     pub(super) fn view(&self, topics: &dyn Topics) -> GroupView {
         if let Some(streams) = &self.streams {
             return streams.view();
@@ -83,7 +83,7 @@ impl Group {
         }
     }
 
-    /// As list shows it.
+    /// The entry for ListGroups.
     pub(super) fn listing(&self) -> GroupListing {
         GroupListing {
             group: self.name.clone(),
@@ -218,7 +218,7 @@ impl Group {
             }
             (Some(_) | None, TopicKey::Id(_)) => return Err(GroupError::UnknownTopicOrPartition),
         };
-        // With members, a subscription that cannot be read counts as one to everything.
+        // An unreadable subscription of a member counts as a subscription to every topic.
         let is_subscribed = match self.phase {
             Phase::Consumer | Phase::Streams => self.assigns(&topic),
             _ => {

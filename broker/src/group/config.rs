@@ -24,8 +24,8 @@ pub(super) const PROTOCOLS_MAX: usize = 64;
 /// group's record must each fit one frame and one batch.
 pub(super) const GROUP_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Bytes that members and commits of all groups of one shard may hold, as [`super::state`] weighs them: without it
-/// many groups of moderate size would take any memory there is.
+/// Bytes that members and commits of all groups of one shard may hold, as [`super::state`]
+/// estimates them. Without it, many moderate groups could exhaust memory.
 pub(super) const HELD_BYTES_MAX: usize = 512 * 1024 * 1024;
 
 /// Bytes that the topology of a streams group may hold in memory: about 3,000 state stores.
@@ -37,17 +37,17 @@ pub(super) const TOPICS_PER_HEARTBEAT_MAX: usize = 1_000;
 /// A new member whose join is parked longer than this is dropped: its client is likely gone.
 pub(super) const NEW_MEMBER_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// How often a group's offsets are looked at for expiry, and how long an empty group without
-/// offsets stays visible. Kafka's `offsets.retention.check.interval.ms`.
+/// How often a group's offsets are checked for expiry, and how long an empty group without offsets
+/// stays visible. Kafka's `offsets.retention.check.interval.ms`.
 pub(super) const EXPIRY_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Tombstones in one batch.
 pub(super) const TOMBSTONES_PER_WRITE: usize = 1_000;
 
-/// Bytes of a group id, instance id, client id or protocol name: what a 16-bit length can say.
+/// Bytes of a group id, instance id, client id or protocol name: the limit of a 16-bit length.
 pub(super) use crate::coordinator::wire::TEXT_BYTES_MAX;
 
-/// What the coordinator is told at birth.
+/// Settings of the group coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupConfig {
     /// Smallest session timeout a member may ask for, ms.
@@ -56,9 +56,9 @@ pub struct GroupConfig {
     pub session_timeout_max_ms: u32,
     /// How long the first rebalance of an empty group waits for more members.
     pub initial_rebalance_delay: Duration,
-    /// How long a member of the consumer or streams protocol may be silent.
+    /// The session timeout of the consumer and streams protocols.
     pub reader_session: Duration,
-    /// How often it is to come, ms.
+    /// Their heartbeat interval, in ms.
     pub reader_interval_ms: u32,
     /// How long offsets of an inactive group are kept.
     pub offsets_retention: Duration,

@@ -1,8 +1,8 @@
-//! What the rules of a group may do to the world.
+//! The side effects available to a group.
 //!
-//! Owns: the desk, what all groups share, random ids.
+//! Owns: the desk, state shared by all groups, random ids.
 //! Never: holds a group.
-//! Invariants: `held` is the sum of what the groups count.
+//! Invariants: `held` is the sum of the groups' counted bytes.
 //! Source: docs/design/runtime.md#contracts.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,7 @@ use super::readers::records::Part;
 use super::records::OffsetValue;
 use crate::coordinator::{Desk, Record};
 
-/// Tells the writes of groups from those of a shard's other guests.
+/// Distinguishes the writes of groups from those of a shard's other guests.
 const WRITE_SERIES: u8 = 0;
 
 /// Outcome of one element of a commit or an offset deletion.
@@ -39,7 +39,7 @@ pub struct OffsetKey {
     pub partition: PartitionId,
 }
 
-/// What follows when a write is reported.
+/// The continuation of a write.
 #[derive(Debug)]
 pub enum Write {
     /// The leader's assignment: members get it.
@@ -62,9 +62,9 @@ pub enum Write {
         /// The answer.
         joined: Box<Joined>,
     },
-    /// The group became empty; nobody waits.
+    /// The group became empty; no request waits.
     Emptied,
-    /// What changed among the members of the consumer or streams protocol. Answers wait in the group.
+    /// Membership changes of the consumer or streams protocol. Answers wait in the group.
     Readers {
         /// Group.
         group: String,
@@ -73,23 +73,23 @@ pub enum Write {
     Commit {
         /// Group.
         group: String,
-        /// Who waits.
+        /// The waiting request.
         origin: Origin,
         /// The answer, if the write is durable.
         results: Vec<ElementResult>,
-        /// What becomes visible.
+        /// The offsets that become visible.
         offsets: Vec<(OffsetKey, OffsetValue)>,
-        /// Whose transaction has to be committed before.
+        /// The producer whose transaction must commit first.
         transaction: Option<ProducerId>,
     },
     /// Offsets were given tombstones.
     Forget {
         /// (group, offset).
         offsets: Vec<(String, OffsetKey)>,
-        /// Who waits, and the answer if the write is durable.
+        /// The waiting request, and the answer if the write is durable.
         answer: Option<(Origin, Vec<ElementResult>)>,
     },
-    /// Offsets of topics that are gone were given tombstones; nobody waits.
+    /// Tombstones for the offsets of deleted topics; no request waits.
     ForgetTopics {
         /// Partition of the offsets topic.
         partition: TopicPartition,
@@ -100,14 +100,14 @@ pub enum Write {
     Retire {
         /// Group.
         group: String,
-        /// Who waits.
+        /// The waiting request.
         origin: Option<Origin>,
-        /// What was written of its members.
+        /// The member records that the group had in the log.
         parts: BTreeSet<Part>,
     },
 }
 
-/// Whose deadline it is.
+/// The key of a timer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TimerKey {
     /// A member's or pending member's session.
@@ -127,7 +127,7 @@ pub enum TimerKey {
         /// Group.
         group: String,
     },
-    /// Until when a member of the consumer or streams protocol must have done what it was told.
+    /// The deadline for a member of the consumer or streams protocol to act on its assignment.
     Overdue {
         /// Group.
         group: String,
@@ -148,7 +148,7 @@ pub enum TimerKey {
     Owed,
 }
 
-/// Everything around the groups.
+/// The context shared by all groups.
 #[derive(Debug)]
 pub(super) struct Effects {
     /// Limits and times.
@@ -159,7 +159,7 @@ pub(super) struct Effects {
     pub owed: Owed,
     /// Bytes that all groups hold, as of their last [`super::state::Group::settle`].
     pub held: usize,
-    /// Where they are counted.
+    /// The group metrics.
     pub meters: Arc<GroupMeters>,
     prng: Prng,
 }

@@ -1,6 +1,6 @@
-//! Offsets nobody needs any more, and groups that are nothing else.
+//! Expiry of unused offsets and empty groups.
 //!
-//! Owns: when an offset expires, when an empty group goes, what a deleted topic leaves behind.
+//! Owns: the expiry rules, and cleanup after a deleted topic.
 //! Never: forgets before the tombstone is durable; expires an offset with a commit in flight.
 //! Invariants: a topic that a live consumer subscribes to keeps its offsets.
 //! Source: docs/design/kafka.md#classic-groups (OffsetCommit), KIP-211.
@@ -15,7 +15,7 @@ use super::effects::{Effects, OffsetKey, TimerKey};
 use super::records::OffsetValue;
 use super::state::{Group, Phase};
 
-/// What is left of a group after a look at it.
+/// The state of a group after an expiry check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Remains {
     /// It lives on, or its tombstones are being written.
@@ -38,7 +38,7 @@ impl Group {
             });
     }
 
-    /// A look at the offsets is due.
+    /// Runs the periodic expiry check.
     pub(super) fn expiry_due(
         &mut self,
         effects: &mut Effects,
@@ -53,7 +53,7 @@ impl Group {
             return Remains::Group;
         }
         self.set_expiry_timer(effects, now.instant);
-        // What could not be written when its members left.
+        // Retry the records that were refused when its members left.
         self.write_readers(effects);
         let expired = self.expired(effects.config.offsets_retention, now.wall);
         if self.is_abandoned(expired.len(), now.wall) {

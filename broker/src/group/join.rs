@@ -1,6 +1,6 @@
 //! JoinGroup.
 //!
-//! Owns: who may join, member ids, pending members, static replacement, and when a join rebalances.
+//! Owns: admission, member ids, pending members, static replacement, and when a join rebalances.
 //! Never: completes a rebalance; `rebalance` does.
 //! Invariants: an accepted join is either parked in its member or answered, never both.
 //! Source: docs/design/kafka.md#classic-groups (JoinGroup), KIP-345, KIP-394, KIP-814.
@@ -23,12 +23,12 @@ use crate::coordinator::Deadline;
 /// Bytes of a client id or address that are kept, and of a member id before its random part.
 const CLIENT_TEXT_BYTES_MAX: usize = 1_024;
 
-/// Checks what needs no group, and shortens texts that are only shown.
+/// Runs the checks that need no group, and truncates display-only strings.
 ///
 /// # Errors
 /// The error to answer.
 pub(super) fn check_join(config: &GroupConfig, join: &mut Join) -> Result<(), GroupError> {
-    // Only a group must have a name: Kafka takes an empty instance id, and an empty protocol.
+    // Only a group must have a name: Kafka accepts an empty instance id, and an empty protocol.
     let fits = |text: &str| text.len() <= TEXT_BYTES_MAX;
     let is_text = |text: &str| !text.is_empty() && fits(text);
     if !is_text(&join.group) || !join.instance.as_deref().is_none_or(fits) {
@@ -56,7 +56,7 @@ pub(super) fn check_join(config: &GroupConfig, join: &mut Join) -> Result<(), Gr
     Ok(())
 }
 
-/// Shortens a text that is only shown.
+/// Truncates a display-only string.
 pub(super) fn clip(text: &mut String) {
     if text.len() > CLIENT_TEXT_BYTES_MAX {
         text.truncate(text.floor_char_boundary(CLIENT_TEXT_BYTES_MAX));
@@ -222,7 +222,7 @@ impl Group {
         }
     }
 
-    /// Keeps a given-out id until its session ends.
+    /// Remembers an issued member id until its session expires.
     fn expect(&mut self, effects: &mut Effects, now: Now, id: String, session_timeout_ms: u32) {
         let due = now
             .instant
@@ -279,7 +279,7 @@ impl Group {
         }
     }
 
-    /// Answers what a member has parked with an error.
+    /// Fails a member's parked requests.
     pub(super) fn supersede(&mut self, effects: &mut Effects, id: &str, error: GroupError) {
         let Some(member) = self.members.get_mut(id) else {
             return;
@@ -313,7 +313,7 @@ impl Group {
         self.update(&id, join);
         self.park_join(effects, &id, origin);
         match self.phase {
-            // Before v9 the old leader id goes out, so that nobody computes an assignment.
+            // Before v9 the old leader id is returned, so that no member computes an assignment.
             Phase::Stable if is_same && self.select_protocol().as_ref() == Some(&self.protocol) => {
                 let joined = if can_skip {
                     self.skipping_answer(&id)
@@ -405,8 +405,8 @@ pub(super) fn answer_parked(
     }
 }
 
-/// Whether a static member wants what its predecessor wanted. For consumers that is the topics: user data
-/// changes with every assignor run and must not cost a rebalance.
+/// Whether a static member has its predecessor's subscription. For consumers only the topics are
+/// compared: user data changes with every assignor run and must not cost a rebalance.
 fn has_same_topics(member: &Member, join: &Join, protocol: &str) -> bool {
     let old = member.metadata(protocol);
     let new = join.protocols.iter().find(|(name, _)| name == protocol);

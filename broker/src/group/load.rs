@@ -1,9 +1,10 @@
 //! Replay of the offsets topic.
 //!
-//! Owns: what was read so far of a partition that loads, and groups made of it.
+//! Owns: the replayed state of a loading partition, and the groups built from it.
 //! Never: answers anything; writes anything.
-//! Invariants: the last record of a key wins; a commit to an earlier topic of the same name is none; restored members keep generation and assignment and get a whole
-//! session, so that a quick restart does not rebalance.
+//! Invariants: the last record of a key wins; a commit to an earlier topic of the same name is
+//! dropped; restored members keep generation and assignment and get a whole session, so that a
+//! quick restart does not rebalance.
 //! Source: docs/design/kafka.md#classic-groups.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,13 +22,13 @@ use super::state::{Group, Member, Phase};
 use super::streams;
 use crate::coordinator::{Deadline, Replayed, Topics, WriteId};
 
-/// What was read so far.
+/// The state replayed so far.
 #[derive(Debug, Default)]
 pub(super) struct Loading {
     offsets: BTreeMap<String, BTreeMap<OffsetKey, Offset>>,
-    /// What transactions committed that were not decided so far, by producer.
+    /// Offset commits of open transactions, by producer.
     undecided: BTreeMap<ProducerId, Vec<(String, OffsetKey, Offset)>>,
-    /// Offsets read so far: which of two commits is the later one.
+    /// The number of offsets replayed, which orders the commits.
     read: u64,
     groups: BTreeMap<String, (GroupValue, Timestamp)>,
     /// Members of the consumer protocol, by group.
@@ -38,11 +39,11 @@ pub(super) struct Loading {
     pub deleted_topics: BTreeSet<String>,
 }
 
-/// A commit, and when it came.
+/// A commit and its position in the replay.
 type Offset = (OffsetValue, WriteId);
 
 impl Loading {
-    /// Takes one record.
+    /// Replays one record.
     ///
     /// # Errors
     /// The record is of an unknown version or malformed; nothing changed.
@@ -110,7 +111,8 @@ impl Loading {
         Ok(())
     }
 
-    /// The later of two commits wins: one of a transaction counts from when it was written, not from when it was decided.
+    /// The later of two commits wins. A transactional commit is ordered by its write, not by its
+    /// marker.
     fn commit(&mut self, group: String, key: OffsetKey, loaded: Offset) {
         let offsets = self.offsets.entry(group).or_default();
         if offsets.get(&key).is_none_or(|known| known.1 < loaded.1) {
@@ -140,8 +142,9 @@ impl Loading {
         }
     }
 
-    /// Leaves out commits to earlier topics of a present one's name: a stop may have come between a deletion and the
-    /// tombstones, and the topic may have been made again. In memory only; such a commit is left out at every start.
+    /// Drops commits to earlier topics of the same name. The broker may have stopped before writing
+    /// their tombstones, and the topic may have been recreated. This changes only memory, so it
+    /// repeats at every start.
     pub(super) fn drop_stale(&mut self, topics: &dyn Topics) {
         let mut present = BTreeMap::<String, Option<TopicId>>::new();
         for offsets in self.offsets.values_mut() {
@@ -158,7 +161,7 @@ impl Loading {
         }
     }
 
-    /// Turns what was read into groups.
+    /// Builds groups from the replayed state.
     pub(super) fn into_groups(
         mut self,
         effects: &mut Effects,
@@ -205,7 +208,7 @@ impl Loading {
     }
 }
 
-/// Gives a group its members back.
+/// Restores a group's members.
 fn restore(
     group: &mut Group,
     effects: &mut Effects,

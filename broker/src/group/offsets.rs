@@ -1,6 +1,6 @@
 //! Committed offsets: OffsetCommit, OffsetFetch and their tombstones.
 //!
-//! Owns: [`OffsetTable`] and who may commit.
+//! Owns: [`OffsetTable`] and the validation of committers.
 //! Never: shows an offset whose record is not durable.
 //! Invariants: of two writes to one offset the later one wins, whatever the order of their reports.
 //! Source: docs/design/kafka.md#classic-groups (OffsetCommit, OffsetFetch).
@@ -26,7 +26,7 @@ use crate::coordinator::{Record, Topics, WriteId};
 /// A committed offset and the write that brought it.
 #[derive(Debug)]
 pub(super) struct OffsetEntry {
-    /// What was committed.
+    /// The committed value.
     pub value: OffsetValue,
     write: WriteId,
 }
@@ -38,13 +38,13 @@ pub(super) struct OffsetTable {
     topics: BTreeMap<String, BTreeMap<PartitionId, OffsetEntry>>,
     /// Commits in flight.
     pending: BTreeMap<OffsetKey, usize>,
-    /// What transactions committed that are not decided, by producer.
+    /// Offset commits of open transactions, by producer.
     undecided: BTreeMap<ProducerId, BTreeMap<OffsetKey, OffsetEntry>>,
     /// Sum of [`weight`] over the durable ones.
     bytes: usize,
 }
 
-/// A durable commit that counts if its transaction does.
+/// A durable commit that takes effect if its transaction commits.
 pub(super) type Undecided = (OffsetKey, OffsetValue, WriteId);
 
 /// Bytes of a committed offset besides its metadata.
@@ -76,7 +76,7 @@ impl OffsetTable {
         self.bytes -= old.map_or(0, |entry| weight(&entry.value));
     }
 
-    /// The transaction of a producer is decided: what it committed counts, or is forgotten.
+    /// Applies or discards a producer's commits when its transaction ends.
     pub(super) fn decide(&mut self, producer: ProducerId, outcome: Outcome) {
         let held = self.undecided.remove(&producer).unwrap_or_default();
         for (key, OffsetEntry { value, write }) in held {
@@ -116,7 +116,8 @@ impl OffsetTable {
         }
     }
 
-    /// A transaction that is decided later does not bring back what was deleted.
+    /// Drops open transactional commits of a deleted offset, so that a later marker cannot restore
+    /// it.
     fn forget_undecided(&mut self, key: &OffsetKey, write: WriteId) {
         let mut freed = 0;
         self.undecided.retain(|_, held| {
@@ -218,7 +219,7 @@ impl OffsetTable {
         keys
     }
 
-    /// Every commit, also what is pending or undecided.
+    /// Every commit, including pending and undecided ones.
     pub(super) fn all_keys(&self) -> Vec<OffsetKey> {
         self.keys_where(|_| true)
     }
@@ -246,7 +247,7 @@ impl OffsetTable {
 pub(super) struct CommitPlan {
     /// One per element of the request, in its order.
     pub results: Vec<ElementResult>,
-    /// What is to be written.
+    /// The offsets to write.
     pub offsets: Vec<(OffsetKey, OffsetValue)>,
 }
 
@@ -280,7 +281,7 @@ impl CommitPlan {
         plan
     }
 
-    /// Refuses what a check does not let through.
+    /// Refuses the elements that fail a check.
     pub(super) fn refuse(
         &mut self,
         check: impl Fn(&OffsetKey, &OffsetValue) -> Result<(), GroupError>,
@@ -298,7 +299,7 @@ impl CommitPlan {
         }
     }
 
-    /// The answer to somebody who may not commit: what is not there is still said to be not there.
+    /// The response to a rejected committer. Unknown partitions keep their own error.
     pub(super) fn not_admitted(self, error: GroupError) -> Vec<ElementResult> {
         let refuse = |(topic, partition, result): ElementResult| match result {
             Ok(()) | Err(GroupError::MetadataTooLarge) => (topic, partition, Err(error)),
@@ -323,7 +324,7 @@ pub(super) const fn unknown_topic(key: &TopicKey) -> GroupError {
     }
 }
 
-/// Whether a commit may carry this text: Java counts it in units of UTF-16, of which none is a byte.
+/// Whether commit metadata fits the limit, which Java counts in UTF-16 code units.
 fn fits(metadata: &str) -> bool {
     metadata.len() <= OFFSET_METADATA_UNITS_MAX
         || metadata.encode_utf16().count() <= OFFSET_METADATA_UNITS_MAX
@@ -348,10 +349,10 @@ fn check_element(
 }
 
 impl Group {
-    /// Whether this member, or simple consumer, may commit now. Counts as a sign of life.
+    /// Whether this member, or simple consumer, may commit now. Counts as a heartbeat.
     ///
     /// # Errors
-    /// What all elements are answered with.
+    /// The error for all elements.
     pub(super) fn admit_commit(
         &mut self,
         effects: &mut Effects,
@@ -361,7 +362,8 @@ impl Group {
         let names_nobody = key.member.is_empty() && key.instance.is_none();
         let is_of_producer = transaction.is_some() && key.generation.is_none() && names_nobody;
         if is_of_producer && self.phase != Phase::Dead {
-            // Old clients commit in a transaction without saying who reads; the epoch of the producer keeps others out.
+            // Old clients send no member id in a transactional commit. The producer epoch does the
+            // fencing.
             return Ok(());
         }
         if let Some(streams) = &self.streams {
@@ -388,7 +390,7 @@ impl Group {
         Ok(())
     }
 
-    /// Hands a commit to the log, if there is room for what it adds.
+    /// Hands a commit to the log, if it fits the memory budget.
     pub(super) fn write_commit(
         &mut self,
         effects: &mut Effects,
@@ -440,7 +442,7 @@ impl Group {
 /// Answers an offset fetch; `group` is `None` if it is unknown.
 ///
 /// # Errors
-/// Who asks is no member, or is behind.
+/// The caller is not a member, or its epoch is stale.
 pub(super) fn fetch_committed(
     group: Option<&Group>,
     query: CommittedQuery,
@@ -477,7 +479,7 @@ pub(super) fn fetch_committed(
     Ok(partitions.into_iter().map(find).collect())
 }
 
-/// The name behind a key. A name needs no topic behind it: its commits may outlive it.
+/// Resolves a key to a topic name. The named topic need not exist, because commits may outlive it.
 fn topic_name(key: &TopicKey, topics: &dyn Topics) -> Result<String, GroupError> {
     match key {
         TopicKey::Name(name) => Ok(name.clone()),

@@ -1,8 +1,8 @@
-//! Tombstones of deleted topics that the log refused, and their second try.
+//! Tombstones of deleted topics that the log refused, and their retry.
 //!
-//! Owns: what is still in the log although its topic is gone.
-//! Never: writes a tombstone behind a newer commit of the same offset: that would take it along.
-//! Invariants: an offset is owed only after a commit of it was in memory, so that memory bounds what is owed.
+//! Owns: the commits of deleted topics that are still in the log.
+//! Never: writes a tombstone after a newer commit of the same offset: that would delete the commit.
+//! Invariants: an offset is owed only after a commit of it was in memory, which bounds the backlog.
 //! Source: docs/design/kafka.md#classic-groups; docs/design/kafka.md#internal-topics.
 
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use super::Groups;
 use super::effects::{Effects, OffsetKey, TimerKey};
 use crate::coordinator::{Deadline, WriteId};
 
-/// How long after a refusal the next try is made: as often as free space is asked for.
+/// The retry delay, equal to the interval of free-space checks.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Offsets whose tombstones could not be written, with the write that tried.
@@ -26,7 +26,7 @@ pub(super) struct Owed {
 }
 
 impl Owed {
-    /// Another coordinator looks after this partition.
+    /// Drops the backlog of a partition that moved to another coordinator.
     pub(super) fn forget_partition(&mut self, partition: TopicPartition) {
         self.partitions.remove(&partition);
     }
@@ -69,7 +69,7 @@ impl Groups {
         self.effects.set_owed_timer(now.instant);
     }
 
-    /// Tries again to write what is owed.
+    /// Retries the refused tombstones.
     pub(super) fn owed_due(&mut self, now: Now, wake_up: (Instant, TimerKey)) {
         let effects = &mut self.effects;
         let has_passed =
@@ -87,7 +87,7 @@ impl Groups {
         self.effects.set_owed_timer(now.instant);
     }
 
-    /// What has no newer commit; what has one on its way is looked at later.
+    /// The offsets without a newer commit. Those with a commit in flight are checked later.
     fn still_owed(
         &mut self,
         partition: TopicPartition,

@@ -1,9 +1,10 @@
 //! Members whose partitions the broker assigns: the consumer protocol.
 //!
-//! Owns: [`Readers`] of one group, what each is told to read, who holds which partition, what of that is written down.
-//! Never: lets two members read one partition: the next one waits until the last one has given it up.
-//! Invariants: `statics`, `owners`, `subscriptions`, `bytes` and `said` mirror the members; an answer follows the records of
-//! everything that it says.
+//! Owns: the [`Readers`] of one group: assignments, partition ownership and their persistence.
+//! Never: lets two members read one partition: the new owner waits until the old one has released
+//! it.
+//! Invariants: `statics`, `owners`, `subscriptions`, `bytes` and `said` mirror the members; a
+//! response is sent only after its records are durable.
 //! Source: docs/design/kafka.md#newer-protocols; KIP-848.
 
 mod assign;
@@ -42,7 +43,7 @@ const READER_BYTES: usize = 1_024;
 /// Bytes of a partition in the sets of its member and among the owners.
 const PARTITION_BYTES: usize = 160;
 
-/// What a member brings that speaks the classic protocol.
+/// State of a member that uses the classic protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ClassicReader {
     /// Its own session timeout, ms.
@@ -54,7 +55,7 @@ pub(super) struct ClassicReader {
 /// One member.
 #[derive(Debug, Default)]
 pub(super) struct Reader {
-    /// Tells it from the others among the owners. Whoever comes back under another id gets another one.
+    /// Identifies the member among the owners. A rejoin under a new id gets a new number.
     number: u64,
     /// Static instance id.
     instance: Option<String>,
@@ -70,23 +71,23 @@ pub(super) struct Reader {
     topics: BTreeSet<String>,
     /// Topics by regular expression.
     pattern: Option<String>,
-    /// The subscription that both come to.
+    /// The shared subscription for its topics and pattern.
     subscription: Share,
-    /// Who it wants to assign.
+    /// Its preferred assignor.
     assignor: Option<Assignor>,
     /// Set if it speaks the classic protocol.
     classic: Option<ClassicReader>,
-    /// Where it stands.
+    /// Its reconciliation state.
     standing: Standing,
-    /// What it is going to read.
+    /// Its target assignment.
     target: BTreeSet<TopicPartition>,
     /// End of its session.
     session: Deadline,
-    /// Until when it must have done what it was told.
+    /// The deadline for acting on its assignment.
     overdue: Deadline,
-    /// What it counts in its group's sum.
+    /// Its bytes in the group's total.
     weight: usize,
-    /// The part of it that it chose itself.
+    /// The client-supplied part of `weight`.
     said: usize,
 }
 
@@ -99,7 +100,7 @@ impl Reader {
     }
 }
 
-/// The members of one group, and what they share.
+/// The members of one group, and their shared state.
 #[derive(Debug, Default)]
 pub(super) struct Readers {
     /// By member id.
@@ -108,39 +109,39 @@ pub(super) struct Readers {
     statics: BTreeMap<String, String>,
     /// Rises with every change of members, subscriptions or topics.
     epoch: Generation,
-    /// The epoch that the targets were made for.
+    /// The epoch of the target assignment.
     target_epoch: Generation,
-    /// Who reads a partition, or has not given it up yet.
+    /// The owner of each partition, including partitions under revocation.
     owners: BTreeMap<TopicPartition, u64>,
-    /// Members so far.
+    /// The counter for member numbers.
     numbers: u64,
     /// Topics of all subscriptions; `None` until they were looked up after a start.
     topics: Option<Found>,
-    /// What is written down of them: after a start they are news only if this differs.
+    /// The stored hash of the topics. After a restart they count as changed only if it differs.
     topics_hash: u64,
-    /// What the members subscribe to.
+    /// The members' subscriptions.
     subscriptions: Subscriptions,
-    /// What memory has and the log has not.
+    /// Parts that changed in memory but are not in the log.
     unwritten: BTreeSet<Part>,
-    /// Writes on their way, and what they are about.
+    /// Writes in flight, with the parts that they cover.
     writes: BTreeMap<WriteId, BTreeSet<Part>>,
     /// Answers, each with the write that must be durable before.
     waiting: VecDeque<(WriteId, Origin, GroupReply)>,
-    /// What is set for this group.
+    /// The group's heartbeat overrides.
     pace: Pace,
     /// Sum of the members' weights.
     bytes: usize,
-    /// Sum of what they say of themselves.
+    /// Total bytes of client-supplied member data.
     said: usize,
 }
 
 impl Readers {
-    /// How many there are.
+    /// The number of members.
     pub(super) fn len(&self) -> usize {
         self.members.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no members.
     pub(super) fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
@@ -170,7 +171,7 @@ impl Readers {
         }
     }
 
-    /// Puts a member in that is not there.
+    /// Adds a new member.
     fn insert(&mut self, id: &str, mut reader: Reader) {
         self.numbers += 1;
         reader.number = self.numbers;
@@ -187,7 +188,7 @@ impl Readers {
         self.reweigh(id);
     }
 
-    /// Takes a member out, with all that is written of it.
+    /// Removes a member and its records.
     fn remove(&mut self, effects: &mut Effects, group: &str, id: &str) -> Option<Reader> {
         let mut reader = self.members.remove(id)?;
         let timers = &mut effects.desk.timers;
@@ -222,7 +223,7 @@ impl Readers {
         }
     }
 
-    /// Something changed that every member must learn of. Until there are targets of an epoch, it takes more changes.
+    /// Starts a new group epoch. An epoch without targets absorbs further changes.
     fn begin_epoch(&mut self) {
         if self.epoch > self.target_epoch {
             return;

@@ -75,7 +75,7 @@ impl Group {
             });
     }
 
-    /// Ends the join phase if everyone expected is there and no initial delay runs.
+    /// Ends the join phase if all expected members have joined and no initial delay runs.
     pub(super) fn try_complete_join(&mut self, effects: &mut Effects, now: Now) {
         let is_complete = self.phase == Phase::PreparingRebalance
             && self.initial.is_none()
@@ -86,7 +86,7 @@ impl Group {
         }
     }
 
-    /// Ends the join phase with whoever is there.
+    /// Ends the join phase with the members that have joined.
     fn complete_join(&mut self, effects: &mut Effects, now: Now) {
         self.initial = None;
         self.rebalance.clear();
@@ -116,7 +116,7 @@ impl Group {
         }
     }
 
-    /// Makes sure that the leader has joined; false if nobody has.
+    /// Makes sure that the leader has joined; false if no member has.
     fn elect_leader(&mut self) -> bool {
         let has_joined = |id: &String| {
             self.members
@@ -201,14 +201,14 @@ impl Group {
         }
     }
 
-    /// Removes a member and answers what it has parked. The caller calls `after_removal`.
+    /// Removes a member and answers its parked requests. The caller calls `after_removal`.
     pub(super) fn expel(&mut self, effects: &mut Effects, id: &str) {
         if let Some(mut member) = self.remove(effects, id) {
             answer_parked(effects, &mut member, id, GroupError::UnknownMember);
         }
     }
 
-    /// Rebalances, or completes the rebalance that waited for whoever was removed.
+    /// Rebalances, or completes the rebalance that waited for the removed members.
     pub(super) fn after_removal(&mut self, effects: &mut Effects, now: Now) {
         match self.phase {
             Phase::Stable | Phase::CompletingRebalance => self.prepare_rebalance(effects, now),
@@ -277,7 +277,7 @@ impl Group {
         }
     }
 
-    /// The sync phase's wake-up: whoever did not sync is gone.
+    /// Handles the sync timeout: removes the members that did not sync.
     pub(super) fn sync_phase_due(
         &mut self,
         effects: &mut Effects,

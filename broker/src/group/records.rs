@@ -2,7 +2,7 @@
 //!
 //! Owns: encoding of the versions we write, decoding of the versions we read.
 //! Never: panics or over-allocates on bytes that were read; keeps state.
-//! Invariants: what is written decodes to the same; every text fits a 16-bit length.
+//! Invariants: every record round-trips; every text fits a 16-bit length.
 //! Source: docs/design/kafka.md#classic-groups, docs/format.md#committed-offsets; the schemas `OffsetCommitKey`/`Value` v0 to
 //! v4 and `GroupMetadataKey`/`Value` v0 to v4.
 
@@ -29,7 +29,7 @@ const VALUE_VERSION: i16 = 3;
 const FLEXIBLE_VERSION: i16 = 4;
 /// Tagged field of an offset's value, from v4 on: the id of its topic.
 const TOPIC_ID_TAG: u32 = 0;
-/// What a record is about.
+/// A decoded record key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum RecordKey {
     /// A committed offset.
@@ -58,7 +58,7 @@ pub(super) enum RecordKey {
 /// Value of a committed offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetValue {
-    /// Where the client goes on.
+    /// The position to resume from.
     pub position: Position,
     /// Free text.
     pub metadata: String,

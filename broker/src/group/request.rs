@@ -1,8 +1,8 @@
 //! Requests that name a group.
 //!
-//! Owns: finding or making the group that a request names.
+//! Owns: finding or creating the group that a request names.
 //! Never: applies a group's own rules.
-//! Invariants: every request is answered once, here or by what it started.
+//! Invariants: every request is answered once, here or by the operation that it started.
 //! Source: docs/design/kafka.md#classic-groups.
 
 use api::error::GroupError;
@@ -59,7 +59,7 @@ impl Groups {
         }
     }
 
-    /// Makes the group if it is unknown.
+    /// Creates the group if it is unknown.
     pub(super) fn ensure(&mut self, place: Place, name: &str) -> Result<(), GroupError> {
         if self.groups.contains_key(name) {
             return Ok(());

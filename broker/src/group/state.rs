@@ -75,7 +75,7 @@ pub(super) struct Member {
     pub is_new: bool,
     /// Not due while a join or sync is parked, except for a new member.
     pub session: Deadline,
-    /// What it counts in its group's sum.
+    /// Its bytes in the group's total.
     pub weight: usize,
 }
 
@@ -108,7 +108,7 @@ impl Member {
         found.map_or_else(Bytes::new, |(_, metadata)| metadata.clone())
     }
 
-    /// Whether nothing of this member is parked.
+    /// Whether the member has no parked request.
     pub(super) const fn is_idle(&self) -> bool {
         self.join.is_none() && self.sync.is_none()
     }
@@ -119,7 +119,7 @@ impl Member {
 pub(super) struct InitialDelay {
     /// How much longer it may be extended.
     pub remaining: Duration,
-    /// Somebody joined since the last extension.
+    /// A member joined since the last extension.
     pub has_grown: bool,
 }
 
@@ -132,7 +132,7 @@ pub(super) struct Group {
     pub partition: TopicPartition,
     /// Phase.
     pub phase: Phase,
-    /// When it got there.
+    /// When it entered this phase.
     pub since: Timestamp,
     /// Generation; zero before the first.
     pub generation: Generation,
@@ -172,7 +172,7 @@ pub(super) struct Group {
     pub offsets: OffsetTable,
     /// Sum of the members' weights.
     members_bytes: usize,
-    /// What it counts in the shard's sum.
+    /// Its bytes in the shard's total.
     counted: usize,
 }
 
@@ -207,7 +207,7 @@ impl Group {
         }
     }
 
-    /// Brings the shard's sum up to what this group holds now.
+    /// Updates the shard's memory total with this group's current size.
     pub(super) fn settle(&mut self, effects: &mut Effects) {
         let held = self.holds();
         effects.held = effects.held - self.counted + held;
@@ -222,7 +222,7 @@ impl Group {
         GROUP_BYTES + self.name.len() + members + self.offsets.bytes()
     }
 
-    /// The group leaves memory: it holds nothing any more.
+    /// Subtracts the group from the shard's total before it is dropped.
     pub(super) fn let_go(&mut self, effects: &mut Effects) {
         effects.held -= std::mem::take(&mut self.counted);
     }
@@ -236,7 +236,7 @@ impl Group {
         }
     }
 
-    /// As tools show it.
+    /// The state that tools show.
     pub(super) fn state(&self) -> GroupState {
         match self.phase {
             Phase::Empty => GroupState::Empty,
@@ -270,7 +270,7 @@ impl Group {
         self.since = now;
     }
 
-    /// Puts a member in; the first one sets the protocol type and leads.
+    /// Adds a member; the first one sets the protocol type and leads.
     pub(super) fn insert(&mut self, id: String, member: Member) {
         assert!(!self.members.contains_key(&id), "a member is inserted once");
         for (name, _) in &member.protocols {
@@ -286,7 +286,7 @@ impl Group {
         self.reweigh(&id);
     }
 
-    /// Takes a member out. The caller answers what it has parked.
+    /// Removes a member. The caller answers its parked requests.
     pub(super) fn remove(&mut self, effects: &mut Effects, id: &str) -> Option<Member> {
         let mut member = self.members.remove(id)?;
         effects
@@ -305,7 +305,7 @@ impl Group {
         Some(member)
     }
 
-    /// Takes over what a rejoining member brought.
+    /// Applies the fields of a rejoin.
     pub(super) fn update(&mut self, id: &str, join: Join) {
         if self.members.len() == 1 {
             self.protocol_type = join.protocol_type;
@@ -345,7 +345,7 @@ impl Group {
         }
     }
 
-    /// Starts a member's session anew, unless something of it is parked.
+    /// Restarts a member's session, unless it has a parked request.
     pub(super) fn refresh(&mut self, effects: &mut Effects, now: Instant, id: &str) {
         let Some(member) = self.members.get_mut(id) else {
             return;
@@ -429,7 +429,7 @@ impl Group {
         Some(topics)
     }
 
-    /// Bytes of everyone's protocol metadata, without one member's.
+    /// Bytes of the protocol metadata of all members but one.
     pub(super) fn metadata_bytes_without(&self, id: Option<&str>) -> usize {
         let others = self
             .members
@@ -468,7 +468,7 @@ impl Group {
 
     /// The record that stores this group; `assignments` replace the members' present ones.
     ///
-    /// Members without a leader are those of a rebalance: a start goes on with it.
+    /// Members without a leader indicate a rebalance, which resumes after a restart.
     pub(super) fn record(&self, assignments: Option<&BTreeMap<String, Bytes>>) -> Record {
         let member = |(id, member): (&String, &Member)| MemberValue {
             id: id.clone(),

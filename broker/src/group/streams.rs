@@ -56,14 +56,14 @@ struct Thread {
     offsets: TaskOffsets,
     end_offsets: TaskOffsets,
     standing: Standing,
-    /// The tasks that it is going to run.
+    /// Its target assignment.
     target: Tasks,
     /// False until it was sent its tasks and the routes, after a join or a restart.
     is_informed: bool,
     session: Deadline,
-    /// Until when it must have given up the tasks that were revoked.
+    /// The deadline for releasing its revoked tasks.
     overdue: Deadline,
-    /// What it counts in [`Streams::said`].
+    /// Its bytes in [`Streams::said`].
     weight: usize,
 }
 
@@ -84,7 +84,7 @@ pub(super) struct Streams {
     topology: Topology,
     /// The subtopology that reads each topic.
     inputs: BTreeMap<String, Arc<str>>,
-    /// What the topology comes to with the present topics.
+    /// The topology resolved against the current topics.
     layout: Layout,
     /// The topics and the number of standbys that `fingerprint` was computed for.
     seen: Option<(TopicsVersion, u32)>,
@@ -94,7 +94,7 @@ pub(super) struct Streams {
     /// Instance id to member id.
     statics: BTreeMap<String, String>,
     holders: Holders,
-    /// Members so far.
+    /// The counter for member numbers.
     numbers: u64,
     epoch: Generation,
     target_epoch: Generation,
@@ -109,7 +109,7 @@ pub(super) struct Streams {
     changed: BTreeSet<Piece>,
     /// Bytes of the topology and what is derived from it.
     topology_bytes: usize,
-    /// Bytes of what the members say about themselves.
+    /// Bytes of client-supplied member data.
     said: usize,
     /// Bytes that are set aside for the tasks and routes of the present targets.
     reserved: usize,
@@ -170,7 +170,7 @@ impl Streams {
         std::mem::take(&mut self.changed)
     }
 
-    /// The member has not heard what it must give up, so its time for that does not run.
+    /// Stops the rebalance timeout of a member that has not received its revocation.
     pub(super) fn excuse(&mut self, id: &str) {
         if let Some(thread) = self.members.get_mut(id) {
             thread.overdue.clear();
@@ -240,7 +240,7 @@ impl Streams {
         }
     }
 
-    /// Asks for new targets. An epoch without targets takes further changes.
+    /// Asks for new targets. An epoch without targets absorbs further changes.
     fn begin_epoch(&mut self) {
         if self.epoch == self.target_epoch {
             self.epoch = Generation::new(self.epoch.get().saturating_add(1));

@@ -1,4 +1,4 @@
-//! What classic consumers tell each other: subscriptions and assignments.
+//! The embedded formats of classic consumers: subscriptions and assignments.
 //!
 //! Owns: reading both, and writing an assignment, for a group that moves from one protocol to the other.
 //! Never: keeps user data; panics or over-allocates on any input.
@@ -45,12 +45,13 @@ pub(super) fn subscribed_topics(metadata: &[u8]) -> Option<BTreeSet<&str>> {
 /// Partitions by the names of their topics.
 pub(super) type Named = Vec<(String, Vec<PartitionId>)>;
 
-/// A subscription, as far as a broker that assigns needs it.
+/// The fields of a subscription that server-side assignment needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Subscription {
     /// Topics.
     pub topics: BTreeSet<String>,
-    /// What the member reads while it joins; nothing before version 1, whose members give everything up first.
+    /// The partitions that the member owns while joining. Empty before version 1, whose members
+    /// revoke everything first.
     pub owned: Named,
 }
 
@@ -73,7 +74,8 @@ impl Subscription {
     }
 }
 
-/// Reads an assignment; `None` if it is none, or has data that only the clients' own assignor understands.
+/// Reads an assignment; `None` if it is malformed, or has data that only the clients' own assignor
+/// understands.
 pub(super) fn assigned(assignment: &[u8]) -> Option<Named> {
     if assignment.is_empty() {
         return Some(Named::new());

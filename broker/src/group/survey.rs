@@ -1,8 +1,8 @@
-//! Rows about many groups, for whoever shows or watches them.
+//! Paged listing of groups for display and monitoring.
 //!
-//! Owns: how a piece ends and the next goes on.
+//! Owns: the paging.
 //! Never: walks more than was asked for.
-//! Invariants: every durable commit is in one row, whatever the size of the pieces.
+//! Invariants: every durable commit is in one row, whatever the size of the pages.
 //! Source: docs/design/gateway.md#meters.
 
 use std::ops::Bound;
@@ -16,10 +16,10 @@ use super::state::Group;
 use crate::coordinator::Unserved;
 
 impl Groups {
-    /// Groups and their commits after a place, at most so many of both together, and where to go on.
+    /// One page of groups and commits after a cursor, and the next cursor. The limit counts both.
     ///
     /// # Errors
-    /// A partition is not served: a list without its groups would be a lie.
+    /// A partition is not served, so the list would be incomplete.
     pub fn survey(
         &self,
         served: Result<(), Unserved>,
@@ -52,7 +52,7 @@ impl Groups {
             });
             rows.push(group.row(commits));
         }
-        // With room left there is nothing more; without, the last group may have more commits.
+        // A partial page is the last. After a full page the last group may have more commits.
         Ok((rows, last.filter(|_| room == 0)))
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Owns: parking of followers, the leader's assignment and its record.
 //! Never: interprets an assignment.
-//! Invariants: an assignment is shown to nobody before its record is durable.
+//! Invariants: no member sees an assignment before its record is durable.
 //! Source: docs/design/kafka.md#classic-groups (SyncGroup, Heartbeat).
 
 use std::collections::BTreeMap;
@@ -113,7 +113,7 @@ impl Group {
         effects.append(self.partition, vec![record], then);
     }
 
-    /// The assignment is durable: everyone who waits gets its part.
+    /// The assignment is durable: each waiting member gets its part.
     pub(super) fn assignment_written(
         &mut self,
         effects: &mut Effects,
@@ -146,7 +146,7 @@ impl Group {
         }
     }
 
-    /// The assignment could not be written: nobody gets it, everyone joins again.
+    /// The assignment could not be written: all members must rejoin.
     pub(super) fn assignment_refused(
         &mut self,
         effects: &mut Effects,
@@ -172,7 +172,7 @@ impl Group {
     /// Carries out a heartbeat.
     ///
     /// # Errors
-    /// What the member must know: rebalance, wrong generation, unknown or fenced member.
+    /// The group is rebalancing, the generation is wrong, or the member is unknown or fenced.
     pub(super) fn heartbeat(
         &mut self,
         effects: &mut Effects,

@@ -49,7 +49,7 @@ pub(super) const GROUP: &str = "billing";
 pub(super) const SESSION_MS: u64 = 10_000;
 pub(super) const REBALANCE_MS: u64 = 60_000;
 
-/// What becomes of writes.
+/// The simulated outcome of writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Disk {
     /// Durable at once.
@@ -113,7 +113,7 @@ impl Topics for Catalog {
     }
 }
 
-/// A coordinator with everything around it.
+/// A coordinator with its test environment.
 pub(super) struct Bench {
     pub(super) host: Host<Groups>,
     pub(super) config: GroupConfig,
@@ -168,7 +168,7 @@ impl Bench {
         self.pump();
     }
 
-    /// Everything in the log is read.
+    /// Replays the whole log.
     pub(super) fn replay(&mut self) {
         for record in &self.log {
             let record = Replayed {
@@ -291,7 +291,7 @@ impl Bench {
         self.pump();
     }
 
-    /// What the shard believes its groups hold, and what they hold.
+    /// The counted and the actual bytes of the groups.
     pub(super) fn held(&self) -> (usize, usize) {
         let groups = self.host.guest();
         let weighed = groups.groups.values().map(Group::holds).sum();

@@ -1,4 +1,4 @@
-//! What happens when a write is reported, and writes that span groups.
+//! Write completions, and writes that span groups.
 //!
 //! Owns: the consequences of every [`Write`], durable or not.
 //! Never: starts a write on behalf of a client.
@@ -149,7 +149,7 @@ impl Groups {
         }
     }
 
-    /// Answers whoever waits for a write that will never be reported, or failed.
+    /// Answers the request that waits for a write that will never be reported, or failed.
     pub(super) fn answer_failed(&mut self, write: Write, error: GroupError) {
         match write {
             // Their requests are parked in members and answered with them.
@@ -179,7 +179,7 @@ impl Groups {
         }
     }
 
-    /// A producer's transaction is decided: the offsets that it committed in this partition count, or are forgotten.
+    /// Applies or discards a producer's offset commits in this partition when its transaction ends.
     pub fn end_transaction(
         &mut self,
         partition: TopicPartition,

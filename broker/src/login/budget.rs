@@ -1,7 +1,7 @@
-//! How often a client may guess.
+//! Rate limits on login attempts.
 //!
 //! Owns: the budgets per address and name, and per network.
-//! Never: counts by name alone: a stranger could then lock any user out.
+//! Never: counts by name alone: an attacker could then lock any user out.
 //! Invariants: a guess is charged before it is checked, so parallel and abandoned connections gain nothing.
 //! Source: docs/design/security.md#authentication; ADR-0025.
 
@@ -19,7 +19,7 @@ const FREE_GUESSES: u32 = 5;
 /// The pause after those. It doubles with every further guess.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// A network gets one guess back in this time.
+/// A network regains one guess in this time.
 const NETWORK_PAUSE: Duration = Duration::from_secs(1);
 /// How far a network may be in debt and still guess: a hundred guesses at once.
 const NETWORK_CREDIT: Duration = Duration::from_secs(99);
@@ -60,7 +60,7 @@ struct Guesses {
 struct Network {
     /// When it has its whole budget again.
     restored_at: Instant,
-    /// The addresses that were charged since it last had that. The others are not held up.
+    /// The addresses charged since the budget was last full. Other addresses are not delayed.
     suspects: [u64; 4],
 }
 
@@ -90,7 +90,7 @@ impl Budget {
         }
     }
 
-    /// How long it is until the next proof of this guesser may be looked at.
+    /// The time until this guesser's next credential may be checked.
     pub(super) fn pause(&self, now: Instant, guesser: &Guesser) -> Duration {
         let (guesses, network) = self.read(now, guesser);
         let own = guesses.not_before.since(now);

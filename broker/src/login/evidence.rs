@@ -1,7 +1,7 @@
-//! What a client offers as its proof.
+//! The credentials that a client presents.
 //!
 //! Owns: [`Evidence`]; the messages of PLAIN and OAUTHBEARER.
-//! Never: judges it.
+//! Never: verifies them.
 //! Invariants: every part is bounded before it is hashed on a data core.
 //! Source: RFC 4616, RFC 7628.
 

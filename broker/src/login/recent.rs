@@ -1,7 +1,7 @@
-//! A table that forgets.
+//! A table with expiring entries.
 //!
 //! Owns: [`Recent`].
-//! Never: grows beyond two generations, whatever strangers send.
+//! Never: grows beyond two generations, whatever attackers send.
 //! Invariants: an entry is found for its lifetime, unless a whole generation of newer entries was written meanwhile.
 //! Source: docs/design/security.md#invariants (V4).
 

@@ -110,7 +110,7 @@ impl World {
         else {
             panic!("one result per change");
         };
-        // Every test so also shows that a restart keeps what logins need.
+        // Every test thus also shows that a restart keeps what logins need.
         self.image = decode_image(&encode_image(&image)).unwrap();
         each.remove(0)
     }

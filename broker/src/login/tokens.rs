@@ -1,6 +1,6 @@
 //! Making, listing and revoking access tokens.
 //!
-//! Owns: who may do that, and the text of a token.
+//! Owns: permissions on tokens, and the text of a token.
 //! Never: lets a token make another, which would outlive its revocation.
 //! Invariants: a token does not outlast the credential of its creator; other users' tokens look as if they did not exist (V3).
 //! Source: docs/design/security.md#authentication; ADR-0025.
@@ -36,7 +36,7 @@ impl Logins {
     /// Decides a request about tokens.
     ///
     /// # Errors
-    /// The asker may not do this, or the request is invalid.
+    /// The caller may not do this, or the request is invalid.
     pub fn plan_tokens(
         &mut self,
         now: Timestamp,
@@ -83,7 +83,8 @@ impl Logins {
         }
     }
 
-    /// Draws the text. The job hashes it like a password, so that every SCRAM client can log in with it.
+    /// Generates the token. The job hashes it like a password, so that every SCRAM client can log
+    /// in with it.
     fn mint(&mut self, mut view: TokenView) -> Job {
         let [first, second, salt_256, salt_512] = std::array::from_fn(|_| self.random.draw());
         let drawn = first
@@ -121,7 +122,7 @@ pub(crate) fn minted(parcel: &Parcel) -> Option<&TokenView> {
     parcel.peek::<Minted>().map(|(token, _)| &token.view)
 }
 
-/// Whether the asker may make, see and revoke the tokens of a user.
+/// Whether the caller may create, see and revoke the tokens of a user.
 pub(crate) fn manages(asker: &Asker, user: &str) -> bool {
     match asker.principal.proof {
         Proof::Password => asker.is_admin || *asker.principal.user == *user,

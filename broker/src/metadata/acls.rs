@@ -52,7 +52,7 @@ impl AclTable {
         self.count
     }
 
-    /// Changes with every entry that comes or goes.
+    /// Changes whenever an entry is added or removed.
     #[must_use]
     pub const fn edition(&self) -> u64 {
         self.edition

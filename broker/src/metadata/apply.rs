@@ -1,7 +1,8 @@
 //! Applying committed commands.
 //!
 //! Owns: the one function that changes metadata, live, on replay and after a snapshot alike.
-//! Never: checks what depends on this broker's own configuration: brokers may differ in that, but not here.
+//! Never: checks a condition that depends on local configuration: all brokers must reach the same
+//! result.
 //! Invariants: total: every command gives an image, also one that a newer or broken proposer made.
 //! Source: docs/design/metadata.md#state-machine, docs/design/kafka.md#leader-epochs.
 
@@ -58,7 +59,7 @@ impl StateMachine {
     }
 }
 
-/// An image in the making and what changed in it so far.
+/// An image under construction and its changes so far.
 struct Step {
     image: Image,
     changes: Vec<Change>,
@@ -391,7 +392,7 @@ impl Step {
     }
 }
 
-/// Changes what is set under a name; a name without anything is forgotten.
+/// Changes the configs under a name. A name without configs is removed.
 fn alter_named(
     all: &mut RedBlackTreeMapSync<String, ConfigMap>,
     (name, names_max): (&String, usize),
@@ -431,8 +432,8 @@ pub(super) fn collision(name: &str, other: &str) -> MetadataError {
     ))
 }
 
-/// A group is looked for in the partition that its name and their number give: with another number its commits
-/// would be elsewhere, as if they had never been made.
+/// A group's partition follows from its name and the partition count. Changing the count would make
+/// its commits unreachable.
 pub(super) fn check_growth(topic: &TopicState) -> Result<(), MetadataError> {
     if topic.is_internal {
         let what = format!("the partitions of {} are as many for ever", topic.name);

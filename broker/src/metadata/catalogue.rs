@@ -1,4 +1,4 @@
-//! The image as whoever stands beside the data cores reads it.
+//! The image as a catalogue for threads other than the data cores.
 //!
 //! Owns: [`Catalogue`] for [`Image`].
 //! Never: copies the whole image.

@@ -2,8 +2,8 @@
 //!
 //! Owns: the layout of Raft entries and of snapshots of the metadata state machine.
 //! Never: panics or allocates beyond the input on any bytes.
-//! Invariants: the same image encodes to the same bytes on every broker; a record that must be understood
-//! and is not is an error, never skipped.
+//! Invariants: the same image encodes to the same bytes on every broker; an unknown mandatory
+//! record is an error, never skipped.
 //! Source: docs/design/metadata.md#life-cycle, docs/design/metadata.md#state-machine.
 
 mod access;
@@ -49,7 +49,7 @@ fn take_list<T>(
     mut one: impl FnMut(&mut Reader<'_>) -> Result<T, DecodeError>,
 ) -> Result<Vec<T>, DecodeError> {
     let count = from.count(bytes_each, ELEMENTS_MAX)?;
-    // Elements in memory may be larger than in the input: grow with what is really there.
+    // Elements in memory may be larger than in the input, so do not preallocate.
     let mut items = Vec::with_capacity(count.min(1_024));
     for _ in 0..count {
         items.push(one(from)?);

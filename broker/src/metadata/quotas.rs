@@ -24,7 +24,7 @@ pub const ENTITY_BYTES_MAX: usize = 1_024;
 /// Quotas of one entity to be set, or removed where there is no rate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuotaSetting {
-    /// Whose.
+    /// The entity.
     pub entity: QuotaEntity,
     /// Each quota at most once.
     pub values: Vec<(Quota, Option<Rate>)>,

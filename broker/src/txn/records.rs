@@ -2,7 +2,7 @@
 //!
 //! Owns: encoding of the version we write, decoding of the versions we read.
 //! Never: panics or over-allocates on bytes that were read; keeps state.
-//! Invariants: what is written decodes to the same.
+//! Invariants: every record round-trips.
 //! Source: docs/format.md#transactions; the schemas `TransactionLogKey` v0 and `TransactionLogValue` v0 and v1.
 
 use std::collections::BTreeMap;

@@ -55,7 +55,7 @@ impl Topics for Catalog {
     }
 }
 
-/// What becomes of writes.
+/// The simulated outcome of writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Disk {
     Works,
@@ -63,7 +63,7 @@ pub(super) enum Disk {
     Stalls,
 }
 
-/// A coordinator with everything around it.
+/// A coordinator with its test environment.
 pub(super) struct Bench {
     pub(super) host: Host<Transactions>,
     now: Now,

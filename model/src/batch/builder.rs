@@ -3,7 +3,7 @@
 //! Owns: [`BatchBuilder`], [`NewRecord`].
 //! Never: re-encodes a client's batch.
 //! Invariants: a built batch passes `BatchInfo::parse` and iterates back to the same records.
-//! Source: KIP-98, kafka.md 3.1.
+//! Source: KIP-98, docs/design/kafka.md#record-batches.
 
 use bytes::{BufMut, BytesMut};
 

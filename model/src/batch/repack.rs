@@ -4,7 +4,7 @@
 //! Never: changes a record, an offset, a timestamp, or the producer and transaction fields.
 //! Invariants: the records are the same bytes before and after; memory stays within the caller's
 //! bound plus the compressed output.
-//! Source: kafka.md 3.2; KIP-390 (levels).
+//! Source: docs/design/kafka.md#validation; KIP-390 (levels).
 
 use bytes::BytesMut;
 

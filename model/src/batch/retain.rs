@@ -4,7 +4,7 @@
 //! Never: changes a record, an offset or a timestamp.
 //! Invariants: offsets, epoch, producer and sequence stay; a record that stays is copied byte for
 //! byte; the largest timestamp is that of the retained records.
-//! Source: kafka.md 3.6, messaging.md 2.4; KIP-98.
+//! Source: docs/design/kafka.md#compaction, docs/design/kafka.md#compaction; KIP-98.
 
 use bytes::BytesMut;
 

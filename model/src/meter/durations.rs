@@ -3,7 +3,7 @@
 //! Owns: [`Durations`], written by one thread; [`Summary`], the sum of several.
 //! Never: keeps single values.
 //! Invariants: 64 buckets per power of two: a quantile is at most 1.6 % above the true value.
-//! Source: gateway.md 2.
+//! Source: docs/design/gateway.md#meters.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The set of wake-ups stays as small as what it stands for.
+//! Tests that wake-ups do not outnumber deadlines.
 
 use super::*;
 

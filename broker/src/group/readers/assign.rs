@@ -1,7 +1,8 @@
-//! Who is to read which partitions.
+//! Server-side partition assignment.
 //!
 //! Owns: the two assignors, `uniform` and `range`.
-//! Never: leaves a partition out that somebody subscribes to, or gives it to two; looks at all members for each topic.
+//! Never: leaves a subscribed partition unassigned or assigns it twice; scans all members per
+//! topic.
 //! Invariants: the same input gives the same result; `uniform` moves no partition that need not move.
 //! Source: KIP-848 (assignors); docs/design/kafka.md#newer-protocols.
 
@@ -13,23 +14,23 @@ use std::ops::Range;
 
 use model::ids::{PartitionId, TopicId, TopicPartition};
 
-/// Passes over all topics that even out the readers of overlapping subscriptions; each about halves what is uneven.
+/// Balancing passes for overlapping subscriptions. Each roughly halves the imbalance.
 const ROUNDS_MAX: u32 = 16;
 
-/// Who assigns.
+/// An assignment strategy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Assignor {
-    /// As many partitions for each, and as few moves as possible.
+    /// Equal partition counts, with as few moves as possible.
     #[default]
     Uniform,
-    /// Of each topic neighbouring partitions, so that topics with as many partitions are read alike.
+    /// Contiguous ranges per topic, so that topics of equal size are co-partitioned.
     Range,
 }
 
 impl Assignor {
     const ALL: [Self; 2] = [Self::Uniform, Self::Range];
 
-    /// As clients name it.
+    /// Its name in the Kafka protocol.
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Uniform => "uniform",
@@ -37,12 +38,12 @@ impl Assignor {
         }
     }
 
-    /// The one of this name.
+    /// The assignor with this name.
     pub(super) fn find(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|one| one.name() == name)
     }
 
-    /// What subscribers are to read from now on, by their places. Who is not named goes on as before.
+    /// Computes new targets, by subscriber index. Unlisted subscribers keep theirs.
     pub(super) fn assign(self, group: &Demand<'_>) -> Vec<(usize, BTreeSet<TopicPartition>)> {
         match self {
             Self::Uniform => uniform(group),
@@ -58,18 +59,18 @@ pub(super) struct Subscriber<'a> {
     pub id: &'a str,
     /// Static instance id.
     pub instance: Option<&'a str>,
-    /// Place of its subscription in [`Demand::subscriptions`].
+    /// Index of its subscription in [`Demand::subscriptions`].
     pub subscription: usize,
-    /// What it was to read before.
+    /// Its previous target.
     pub target: &'a BTreeSet<TopicPartition>,
 }
 
-/// Who wants what.
+/// The input of an assignor.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Demand<'a> {
     /// All topics with their numbers of partitions.
     pub topics: &'a [(TopicId, u32)],
-    /// Places of topics, ascending. Members that want the same share one.
+    /// Ascending topic indexes. Members with equal subscriptions share an entry.
     pub subscriptions: &'a [&'a [usize]],
     /// The members, by id.
     pub subscribers: &'a [Subscriber<'a>],
@@ -104,7 +105,7 @@ fn range(group: &Demand<'_>) -> Vec<(usize, BTreeSet<TopicPartition>)> {
         (one.instance.is_none(), one.instance, one.id)
     });
     let of_topic = group.subscriptions_of_topics();
-    // Topics with the same readers have one line of them.
+    // Topics with the same subscribers share one ordered list.
     let mut lines = BTreeMap::<&[usize], Vec<usize>>::new();
     let mut targets = vec![BTreeSet::new(); subscribers.len()];
     for ((topic, partitions), subscriptions) in group.topics.iter().zip(&of_topic) {
@@ -135,7 +136,7 @@ fn uniform(group: &Demand<'_>) -> Vec<(usize, BTreeSet<TopicPartition>)> {
     let mut plan = Plan::new(group);
     if !plan.is_settled() {
         plan.rank();
-        // Topics that few can read have the least choice.
+        // Topics with the fewest subscribers go first: they have the least choice.
         let mut order: Vec<usize> = (0..group.topics.len()).collect();
         order.sort_by_key(|topic| plan.count_readers(*topic));
         for topic in &order {
@@ -159,20 +160,20 @@ struct Plan<'a> {
     group: &'a Demand<'a>,
     /// By topic: which subscriptions it is in.
     subscriptions: Vec<Vec<usize>>,
-    /// By topic: where its partitions begin among all; at last how many there are.
+    /// By topic: the index of its first partition. The last element is the total.
     starts: Vec<usize>,
-    /// By partition: who reads it.
+    /// By partition: its owner.
     owners: Vec<Option<usize>>,
     /// By reader: how many partitions it has.
     loads: Vec<usize>,
-    /// By reader: whether it may get something else than it had.
+    /// By reader: whether its target may have changed.
     is_other: Vec<bool>,
-    /// By subscription: who has it.
+    /// By subscription: its members, ranked by load.
     ranks: Vec<Ranks>,
 }
 
 impl<'a> Plan<'a> {
-    /// What may stay as it was.
+    /// Starts from the previous assignments that are still valid.
     fn new(group: &'a Demand<'a>) -> Self {
         let topics = group.topics.iter();
         let places: BTreeMap<TopicId, usize> = topics.map(|(id, _)| *id).zip(0..).collect();
@@ -217,7 +218,7 @@ impl<'a> Plan<'a> {
         self.starts[topic]..self.starts[topic + 1]
     }
 
-    /// Whether every partition is read, and by readers with as many as the others.
+    /// Whether every partition is assigned and the load is balanced.
     fn is_settled(&self) -> bool {
         let topics = self.subscriptions.iter().enumerate();
         let mut read = topics.filter(|(_, subscriptions)| !subscriptions.is_empty());
@@ -251,14 +252,14 @@ impl<'a> Plan<'a> {
         subscriptions.map(|one| self.ranks[*one].len()).sum()
     }
 
-    /// Of each subscription to a topic who reads least: the first of them reads least of all.
+    /// The least loaded member of each subscription to a topic, least loaded first.
     fn fronts(&self, topic: usize) -> Ranks {
         let subscriptions = self.subscriptions[topic].iter();
         let fronts = subscriptions.filter_map(|one| self.ranks[*one].first());
         fronts.copied().collect()
     }
 
-    /// Gives a reader another number of partitions. `fronts` are kept as they must be.
+    /// Sets a reader's load and keeps `fronts` consistent.
     fn load(&mut self, reader: usize, load: usize, fronts: &mut Ranks) {
         let ranks = &mut self.ranks[self.group.subscribers[reader].subscription];
         if let Some(front) = ranks.first() {
@@ -271,7 +272,7 @@ impl<'a> Plan<'a> {
         self.is_other[reader] = true;
     }
 
-    /// Gives what nobody reads to those who read least.
+    /// Assigns unowned partitions to the least loaded members.
     fn deal(&mut self, topic: usize) {
         if self.is_dealt(topic) {
             return;
@@ -289,7 +290,7 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Moves partitions from those who read most to those who read least; how many.
+    /// Moves partitions from the most to the least loaded members. Returns the number moved.
     fn even_out(&mut self, topic: usize) -> usize {
         let partitions = self.partitions(topic);
         let owners = self.owners[partitions.clone()].iter().flatten();
@@ -351,7 +352,7 @@ impl<'a> Plan<'a> {
     }
 }
 
-/// The targets that are not what they were.
+/// The targets that changed.
 fn changed(
     targets: impl IntoIterator<Item = (usize, BTreeSet<TopicPartition>)>,
     subscribers: &[Subscriber<'_>],

@@ -1,8 +1,9 @@
 //! ConsumerGroupHeartbeat: a member joins, stays, leaves.
 //!
-//! Owns: who is a member, what it subscribes to, when everybody gets a new target.
-//! Never: answers before what the answer says is durable.
-//! Invariants: every target is of the epoch that it is written with; a session ends in time whatever its member does.
+//! Owns: membership, subscriptions and the timing of new targets.
+//! Never: answers before the state in the answer is durable.
+//! Invariants: every target belongs to the epoch stored with it; a session expires on time
+//! regardless of its member's state.
 //! Source: docs/design/kafka.md#newer-protocols; KIP-848, KIP-1082.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,18 +27,18 @@ use crate::group::effects::{Effects, TimerKey};
 use crate::group::join::clip;
 use crate::group::state::{Group, Phase};
 
-/// Who sends a heartbeat.
+/// The sender of a heartbeat.
 #[derive(Debug)]
 pub(super) enum Found {
     /// A member.
     Known,
-    /// A new one.
+    /// A new member.
     New,
-    /// A static one that takes the place of this member.
+    /// A static member that replaces this one.
     Back(String),
 }
 
-/// Checks what needs no group, and shortens texts that are only shown.
+/// Runs the checks that need no group, and truncates display-only strings.
 ///
 /// # Errors
 /// The error to answer.
@@ -100,7 +101,8 @@ impl Group {
     ) -> Result<Beaten, GroupError> {
         let found = match beat.wish {
             Wish::Join => {
-                // First, so that the group does not move for a member that it has no room for.
+                // Check first, so that the group does not change protocol for a member that it must
+                // refuse.
                 self.check_room(effects, &beat, None)?;
                 self.become_managed(effects, now, topics)?;
                 self.readers.find(&beat)?
@@ -119,7 +121,7 @@ impl Group {
         self.attend(effects, now, (found, beat, None), topics)
     }
 
-    /// Carries out what a member says, and tells it what it is to read.
+    /// Applies a heartbeat and answers with the member's assignment.
     pub(super) fn attend(
         &mut self,
         effects: &mut Effects,
@@ -148,7 +150,7 @@ impl Group {
         self.refresh_reader(effects, now.instant, &id);
         let reader = self.readers.members.get(&id);
         let standing = &reader.ok_or(GroupError::UnknownMember)?.standing;
-        // One who is behind has not heard the last answer.
+        // A member with an older epoch has missed the last response.
         let is_behind = wish != Wish::Stay(standing.epoch);
         let assigned = || standing.assigned.keys().copied().collect();
         Ok(Beaten {
@@ -159,7 +161,7 @@ impl Group {
         })
     }
 
-    /// Makes the member if it is new; its id.
+    /// Creates the member if it is new, and returns its id.
     fn enrol(&mut self, effects: &mut Effects, found: Found, beat: &mut Beat) -> String {
         if beat.member.is_empty() {
             beat.member = effects.member_id(&beat.client_id);
@@ -185,7 +187,8 @@ impl Group {
             }
             Found::Back(old) => {
                 let name = self.name.clone();
-                // It was a member on its own, and goes on as the other one: what it read is for everybody.
+                // It also was a member under its own id. It continues as the static member, and its
+                // old partitions are released.
                 if self.readers.remove(effects, &name, &id).is_some() {
                     self.readers.begin_epoch();
                 }
@@ -200,7 +203,7 @@ impl Group {
         id
     }
 
-    /// Looks up what the subscriptions come to, if topics or subscriptions changed.
+    /// Resolves the subscriptions to topics if topics or subscriptions changed.
     pub(super) fn look_at_topics(
         &mut self,
         effects: &mut Effects,
@@ -208,7 +211,7 @@ impl Group {
         topics: &dyn Topics,
     ) {
         let readers = &mut self.readers;
-        // Heartbeats of many members must not do more than one piece each pause.
+        // Run at most one matching step per pause, however many heartbeats arrive.
         let is_pausing = readers.subscriptions.patterns.next.is_set();
         if is_pausing || readers.subscriptions.look(now, topics) == Look::Under {
             let next = &mut readers.subscriptions.patterns.next;
@@ -218,14 +221,14 @@ impl Group {
                 timers.set(next, due, || patterns_key(&self.name));
             }
             if readers.topics.is_none() && !readers.subscriptions.patterns.knows_first() {
-                // After a start nothing is known of the expressions: the targets stay as they are until it is.
+                // After a restart, targets stay unchanged until the patterns are resolved.
                 return;
             }
         }
         readers.refresh_topics(topics);
     }
 
-    /// More names are to be compared.
+    /// Runs the next pattern-matching step.
     pub(in crate::group) fn patterns_due(
         &mut self,
         effects: &mut Effects,
@@ -242,7 +245,7 @@ impl Group {
         }
     }
 
-    /// Takes a member nearer to its target; whether it is to read anything else than before.
+    /// Moves a member towards its target. Returns whether its assignment changed.
     fn reconcile(
         &mut self,
         effects: &mut Effects,
@@ -268,7 +271,7 @@ impl Group {
         let is_free = |one: &_| owners.get(one).is_none_or(|owner| *owner == number);
         let step = reader.standing.approach(&goal, is_free);
         let is_revoking = reader.standing.progress == Progress::Revoking;
-        // Who gave something up has its whole time again for the rest.
+        // A member that released partitions gets a fresh timeout for the rest.
         let is_limited = reader.overdue.is_set() && step.given_up.is_empty();
         if !is_revoking {
             self.acquit_reader(id);
@@ -319,7 +322,7 @@ impl Group {
         self.acquit_reader(id);
     }
 
-    /// Removes members; the others share what they had.
+    /// Removes members and redistributes their partitions.
     pub(in crate::group) fn remove_readers(
         &mut self,
         effects: &mut Effects,
@@ -361,7 +364,7 @@ impl Group {
         }
     }
 
-    /// The member must do what it was told within its rebalance timeout.
+    /// Starts the member's rebalance timeout.
     pub(super) fn limit_reader(&mut self, effects: &mut Effects, now: Instant, id: &str) {
         if let Some(reader) = self.readers.members.get_mut(id) {
             let due = now.after(Duration::from_millis(reader.rebalance_timeout_ms.into()));
@@ -370,14 +373,14 @@ impl Group {
         }
     }
 
-    /// The member did what it was told.
+    /// Stops the member's rebalance timeout.
     pub(super) fn acquit_reader(&mut self, id: &str) {
         if let Some(reader) = self.readers.members.get_mut(id) {
             reader.overdue.clear();
         }
     }
 
-    /// A session, or the time to do something, has ended.
+    /// Handles an expired session or rebalance timeout.
     pub(in crate::group) fn reader_due(
         &mut self,
         effects: &mut Effects,
@@ -406,7 +409,7 @@ impl Group {
             return;
         }
         if is_overdue && self.readers.has_answer_for(&id) {
-            // It was not told yet what it has to do.
+            // The member has not received its assignment yet.
             self.limit_reader(effects, now.instant, &id);
         } else {
             self.remove_readers(effects, now, &[id], topics);
@@ -416,10 +419,10 @@ impl Group {
 }
 
 impl Readers {
-    /// The member that a heartbeat is of.
+    /// Finds the sender of a heartbeat.
     ///
     /// # Errors
-    /// It is none, or not in this epoch, or another one has its instance id.
+    /// The member is unknown, has the wrong epoch, or does not own its instance id.
     fn find(&self, beat: &Beat) -> Result<Found, GroupError> {
         if let Wish::Stay(epoch) = beat.wish {
             let id = self.named(&beat.member, beat.instance.as_deref())?;
@@ -440,7 +443,7 @@ impl Readers {
         Ok(found)
     }
 
-    /// Who joins.
+    /// Classifies a joining member.
     pub(super) fn newcomer(&self, beat: &Beat) -> Found {
         let holder = beat.instance.as_ref().and_then(|one| self.statics.get(one));
         match holder.filter(|id| **id != beat.member) {
@@ -450,10 +453,10 @@ impl Readers {
         }
     }
 
-    /// Id of the member that is named so.
+    /// Resolves a member id and instance id to a member.
     ///
     /// # Errors
-    /// There is none, or another one has the instance id.
+    /// The member is unknown or does not own the instance id.
     pub(super) fn named(&self, id: &str, instance: Option<&str>) -> Result<String, GroupError> {
         if let Some(instance) = instance {
             let owner = self
@@ -470,7 +473,7 @@ impl Readers {
         }
     }
 
-    /// Takes over what a member says of itself.
+    /// Applies the attributes in a heartbeat.
     fn update(&mut self, id: &str, beat: Beat, classic: Option<ClassicReader>) {
         let Some(reader) = self.members.get_mut(id) else {
             return;
@@ -520,7 +523,8 @@ impl Readers {
         }
     }
 
-    /// Only who joins has epoch 0. If the topics are not known yet, the first target is to read nothing.
+    /// Only a joining member has epoch 0. If the topics are not known yet, the first target is
+    /// empty.
     fn begin_targets(&mut self) {
         if self.target_epoch == Generation::default() {
             self.target_epoch = self.epoch;
@@ -528,7 +532,7 @@ impl Readers {
         }
     }
 
-    /// Looks the topics of all subscriptions up. If they come to something else, everybody gets a new target.
+    /// Resolves the topics of all subscriptions. A change triggers a new assignment.
     fn refresh_topics(&mut self, topics: &dyn Topics) {
         let is_first = self.topics.is_none();
         if !self.subscriptions.refresh(&mut self.topics, topics) {
@@ -559,7 +563,8 @@ impl Readers {
     fn assign(&mut self) {
         let assignor = self.assignor();
         let Some(found) = &self.topics else {
-            // A restarted group keeps its targets until its topics are known. A new one has none: its members wait with nothing.
+            // A restarted group keeps its targets until its topics are known. A new one has none:
+            // its members wait without partitions.
             self.begin_targets();
             return;
         };
@@ -596,7 +601,7 @@ impl Readers {
     }
 }
 
-/// Puts a value that was given in the place of another; whether it is another one.
+/// Replaces a value if a new one is given. Returns whether it changed.
 fn replace<T: PartialEq>(old: &mut T, new: Option<T>) -> bool {
     match new {
         Some(new) if *old != new => {

@@ -1,7 +1,7 @@
-//! Members of the classic protocol in a group whose partitions the broker assigns: it moves from one to the other.
+//! Classic members of a broker-assigned group, during a protocol migration.
 //!
-//! Owns: JoinGroup, SyncGroup, Heartbeat and LeaveGroup there.
-//! Never: makes such a member the leader: nobody assigns but the broker.
+//! Owns: JoinGroup, SyncGroup, Heartbeat and LeaveGroup for these members.
+//! Never: makes such a member the leader: only the broker assigns.
 //! Invariants: a member's generation is its epoch.
 //! Source: KIP-848 (online migration).
 
@@ -67,7 +67,7 @@ impl Group {
         let found = self.readers.newcomer(&beat);
         let taken = self.attend(effects, now, (found, beat, Some(classic)), topics);
         let beaten = taken.map_err(|error| (error, None))?;
-        // It has as long to fetch its assignment.
+        // The same timeout applies to fetching its assignment.
         self.limit_reader(effects, now.instant, &beaten.member);
         Ok(Joined {
             generation: beaten.epoch,
@@ -80,7 +80,7 @@ impl Group {
         })
     }
 
-    /// Whether a protocol that the newcomer offers is offered by all others who speak the classic one.
+    /// Checks that the new member shares a protocol with all other classic members.
     fn check_classic(&self, join: &Join) -> Result<(), GroupError> {
         let others = self
             .readers
@@ -112,7 +112,7 @@ impl Group {
         topics: &dyn Topics,
     ) {
         let result = self.take_sync(effects, place.now, sync, topics);
-        // What was refused before may be what this answer tells.
+        // This response may depend on records that were refused earlier.
         self.write_readers(effects);
         self.answer_written(effects, place.origin, GroupReply::Synced(result));
     }
@@ -160,7 +160,7 @@ impl Group {
     /// Carries out a heartbeat.
     ///
     /// # Errors
-    /// What the member must know: that it must join again, or is no member.
+    /// The member must rejoin, or is unknown.
     pub(in crate::group) fn beat_classic(
         &mut self,
         effects: &mut Effects,
@@ -186,7 +186,7 @@ impl Group {
         Ok(())
     }
 
-    /// Whether all that a member waits for was given up.
+    /// Whether all partitions that a member waits for have been released.
     fn can_take_more(&self, reader: &Reader) -> bool {
         let mut missing = reader.target.iter();
         missing.all(|one| {
@@ -195,7 +195,7 @@ impl Group {
         })
     }
 
-    /// The member must join again within its rebalance timeout, which has begun with the first call.
+    /// Requires the member to rejoin. The first call starts its rebalance timeout.
     fn call_in(&mut self, effects: &mut Effects, now: Now, id: &str) {
         let reader = self.readers.members.get(id);
         if reader.is_some_and(|reader| !reader.overdue.is_set()) {
@@ -249,7 +249,7 @@ pub(super) fn places(
     })
 }
 
-/// What a join says, in the words of the other protocol.
+/// Translates a join into a heartbeat.
 fn as_beat(join: Join, topics: &dyn Topics) -> Option<(Beat, ClassicReader)> {
     let (_, metadata) = join.protocols.first()?;
     let subscription = Subscription::read(metadata)?;

@@ -1,8 +1,9 @@
 //! Offsets of members.
 //!
-//! Owns: who may commit, and of which partitions; who may go on from an offset.
-//! Never: takes an offset of a partition from a member that has lost it.
-//! Invariants: a member that is late may still commit what it has read since it got the partition.
+//! Owns: validation of offset commits and offset fetches.
+//! Never: accepts an offset for a partition from a member that has lost it.
+//! Invariants: a member with an old epoch may still commit partitions that it has owned since that
+//! epoch.
 //! Source: KIP-848, KIP-1251.
 
 use api::error::GroupError;
@@ -17,7 +18,7 @@ impl Group {
     /// Whether this member, or simple consumer, may commit now.
     ///
     /// # Errors
-    /// What all elements are answered with.
+    /// The error for all elements.
     pub(in crate::group) fn admit_reader(&self, key: &MemberKey) -> Result<(), GroupError> {
         let Some(epoch) = key.generation else {
             return match self.readers.is_empty() {
@@ -58,10 +59,10 @@ impl Group {
         });
     }
 
-    /// Whether who asks for offsets may go on from them.
+    /// Checks that the caller may resume from the committed offsets.
     ///
     /// # Errors
-    /// It is no member, or is behind.
+    /// The member is unknown or its epoch is stale.
     pub(in crate::group) fn admit_query(&self, query: &CommittedQuery) -> Result<(), GroupError> {
         let Some((id, epoch)) = &query.member else {
             return Ok(());

@@ -1,7 +1,7 @@
-//! A group moves from one protocol to the other.
+//! Migration between the classic and consumer protocols.
 //!
-//! Owns: what becomes of its members and of its records.
-//! Never: takes a partition from a member: whoever reads goes on until it is told otherwise.
+//! Owns: the conversion of members and records.
+//! Never: revokes a partition: each member keeps reading until it is told otherwise.
 //! Invariants: the log names the members of one protocol only.
 //! Source: KIP-848 (online and offline migration).
 
@@ -20,10 +20,10 @@ use crate::group::state::{Group, Member, Phase};
 use crate::group::subscription::{CONSUMER_PROTOCOL_TYPE, Subscription, assigned, assignment};
 
 impl Group {
-    /// Whether there can be members of the consumer protocol.
+    /// Checks that the group uses the consumer protocol.
     ///
     /// # Errors
-    /// There can be none. Who was one before the group moved may join again.
+    /// It does not. Members from before a migration may rejoin.
     pub(super) const fn check_managed(&self) -> Result<(), GroupError> {
         match self.phase {
             Phase::Consumer => Ok(()),
@@ -39,7 +39,7 @@ impl Group {
     /// Makes sure that the broker assigns, so that a member of the consumer protocol can join.
     ///
     /// # Errors
-    /// The group is being deleted, or its members speak what the broker does not understand.
+    /// The group is being deleted, or the broker cannot decode its members' metadata.
     pub(super) fn become_managed(
         &mut self,
         effects: &mut Effects,
@@ -68,7 +68,7 @@ impl Group {
         self.readers.epoch = self.generation;
         self.readers.target_epoch = self.generation;
         self.readers.topics = None;
-        // Whatever was assigned in this group before: everybody gets a target.
+        // Every member gets a new target, regardless of earlier assignments.
         self.readers.begin_epoch();
         let parts = [Part::Classic, Part::Epoch, Part::TargetEpoch];
         self.readers.unwritten.extend(parts);
@@ -88,7 +88,7 @@ impl Group {
         Ok(())
     }
 
-    /// A classic member as one of the other protocol; `None` if the broker does not understand it.
+    /// Converts a classic member; `None` if its metadata cannot be decoded.
     fn as_reader(&self, member: &Member, topics: &dyn Topics) -> Option<Reader> {
         if self.protocol_type != CONSUMER_PROTOCOL_TYPE {
             return None;
@@ -122,7 +122,7 @@ impl Group {
         })
     }
 
-    /// Takes the classic members out; whoever waits is told to come again.
+    /// Removes the classic members and tells parked requests to retry.
     pub(in crate::group) fn dissolve(&mut self, effects: &mut Effects) {
         let ids: Vec<String> = self.members.keys().cloned().collect();
         for id in ids {
@@ -142,7 +142,7 @@ impl Group {
         self.sync_phase.clear();
     }
 
-    /// Without members of the consumer protocol the others go on among themselves.
+    /// Downgrades the group once only classic members remain.
     pub(super) fn release_classic(&mut self, effects: &mut Effects, now: Now, topics: &dyn Topics) {
         let mut members = self.readers.members.values();
         let are_classic = members.all(|reader| reader.classic.is_some());
@@ -151,7 +151,7 @@ impl Group {
         }
     }
 
-    /// The broker assigns no more. Members that are left begin a rebalance.
+    /// Switches to the classic protocol. The remaining members rebalance.
     pub(in crate::group) fn become_classic(
         &mut self,
         effects: &mut Effects,
@@ -168,7 +168,7 @@ impl Group {
         }
         let parts = [Part::Classic, Part::Epoch, Part::TargetEpoch];
         self.readers.unwritten.extend(parts);
-        // The epoch that members know, so that they are called to a rebalance like any others.
+        // Use the epoch that the members know, so that they see an ordinary rebalance.
         let (phase, generation) = match members.is_empty() {
             true => (Phase::Empty, self.readers.epoch),
             false => (Phase::Stable, self.readers.target_epoch),
@@ -187,7 +187,7 @@ impl Group {
     }
 }
 
-/// A member that speaks the classic protocol. Its assignment is all that it may still read.
+/// Converts to a classic member, whose assignment is every partition that it may still read.
 fn as_member(reader: Reader, topics: &dyn Topics) -> Option<Member> {
     let classic = reader.classic?;
     let mut held: Vec<_> = reader.standing.held().collect();

@@ -1,8 +1,8 @@
-//! What is written down of the members, and who waits for it.
+//! Persistence of member state, and the responses that wait for it.
 //!
 //! Owns: the batch with everything that changed; answers until their records are durable.
 //! Never: shows an epoch or an assignment that a crash could take back.
-//! Invariants: what could not be written stays unwritten and goes with the next batch.
+//! Invariants: a refused change is retried with the next batch.
 //! Source: docs/design/runtime.md#contracts; docs/design/kafka.md#classic-groups.
 
 use std::collections::BTreeSet;
@@ -22,7 +22,7 @@ impl Group {
     /// Writes what changed, as one batch.
     pub(in crate::group) fn write_readers(&mut self, effects: &mut Effects) {
         if self.phase == Phase::Dead {
-            // Its tombstones are on their way.
+            // Its tombstones are in flight.
             return;
         }
         let mut parts = std::mem::take(&mut self.readers.unwritten);
@@ -30,7 +30,8 @@ impl Group {
             parts.extend(streams.take_changed().into_iter().map(Part::Streams));
         }
         if self.is_assigning && parts.remove(&Part::Classic) {
-            // A record with new assignments is on its way: one with those of now must not follow it.
+            // A record with new assignments is in flight. One with the current assignments must not
+            // follow it.
             self.readers.unwritten.insert(Part::Classic);
         }
         if parts.is_empty() {
@@ -45,7 +46,7 @@ impl Group {
         self.readers.writes.insert(write, parts);
     }
 
-    /// What the log is to say of a part now: nothing if it is gone.
+    /// The current record of a part; a tombstone if the part is gone.
     fn record_of(&self, part: &Part) -> Record {
         if let (Part::Streams(piece), Some(streams)) = (part, &self.streams) {
             return Record {
@@ -63,10 +64,10 @@ impl Group {
         }
     }
 
-    /// Tombstones for all that the log may still say of members, and what they are about.
+    /// Tombstones for every member record that may be in the log, and their parts.
     pub(in crate::group) fn bury_readers(&mut self) -> (Vec<Record>, BTreeSet<Part>) {
         let mut parts = std::mem::take(&mut self.readers.unwritten);
-        // Of what is on its way nobody knows yet whether it comes to stay.
+        // Writes in flight may still succeed or fail.
         parts.extend(self.readers.writes.values().flatten().cloned());
         let of_members = parts.iter().filter(|part| **part != Part::Classic);
         let records = of_members.map(|part| records::tombstone(&self.name, part));
@@ -130,13 +131,13 @@ impl Group {
 }
 
 impl Readers {
-    /// The records that say that there is such a group are to go.
+    /// Marks the group's own records for deletion.
     pub(in crate::group) fn forget_group(&mut self) {
         let parts = [Part::Classic, Part::Epoch, Part::TargetEpoch];
         self.unwritten.extend(parts);
     }
 
-    /// What could not be written is written with the next batch.
+    /// Queues refused parts for the next batch.
     pub(in crate::group) fn remember(&mut self, parts: impl IntoIterator<Item = Part>) {
         self.unwritten.extend(parts);
     }
@@ -149,7 +150,7 @@ impl Readers {
 
     fn refuse_waiting(&mut self, effects: &mut Effects, error: GroupError) {
         for (_, origin, reply) in std::mem::take(&mut self.waiting) {
-            // Nobody is late with what it was never told. Its time begins when it is.
+            // A member's rebalance timeout starts only once it has received its assignment.
             let member = told(&reply).and_then(|id| self.members.get_mut(id));
             if let Some(reader) = member {
                 reader.overdue.clear();
@@ -159,7 +160,7 @@ impl Readers {
     }
 }
 
-/// Who is told by an answer what it is to read.
+/// The member whose assignment a response carries.
 fn told(reply: &GroupReply) -> Option<&str> {
     match reply {
         GroupReply::Beaten(Ok(beaten)) => Some(&beaten.member),
@@ -169,7 +170,7 @@ fn told(reply: &GroupReply) -> Option<&str> {
     }
 }
 
-/// The same answer, if what it says was not written.
+/// The error response for a refused write.
 fn refused(reply: GroupReply, error: GroupError) -> GroupReply {
     match reply {
         GroupReply::Beaten(Ok(_)) => GroupReply::Beaten(Err(error)),

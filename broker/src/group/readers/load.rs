@@ -1,7 +1,7 @@
 //! Members from the log.
 //!
-//! Owns: what was read of a group so far.
-//! Never: takes what belongs to no member.
+//! Owns: the replayed state of a group.
+//! Never: restores records that belong to no member.
 //! Invariants: the last record of a key wins; restored members keep epoch and partitions and get a whole session.
 //! Source: KIP-848 (persistence).
 
@@ -18,7 +18,7 @@ use crate::group::effects::Effects;
 use crate::group::state::{Group, Phase};
 use crate::group::subscription::CONSUMER_PROTOCOL_TYPE;
 
-/// What was read of one group.
+/// The replayed state of one group.
 #[derive(Debug, Default)]
 pub(in crate::group) struct Loaded {
     epoch: Option<(Generation, u64)>,
@@ -26,9 +26,9 @@ pub(in crate::group) struct Loaded {
     members: BTreeMap<String, Reader>,
     targets: BTreeMap<String, BTreeSet<TopicPartition>>,
     standings: BTreeMap<String, Standing>,
-    /// When the last of them was written.
+    /// The time of its last record.
     changed: Timestamp,
-    /// What the log still has although it counts no more.
+    /// Obsolete records that are still in the log.
     dropped: BTreeSet<Part>,
 }
 
@@ -59,12 +59,12 @@ impl Loaded {
         Ok(())
     }
 
-    /// Whether the log has nothing of it any more.
+    /// Whether the log has no live record of it.
     pub(in crate::group) fn is_nothing(&self) -> bool {
         self.parts().next().is_none() && self.dropped.is_empty()
     }
 
-    /// The group went on with the classic protocol, and these records got no tombstones.
+    /// Drops records left without tombstones when the group switched to the classic protocol.
     pub(in crate::group) fn drop_members(&mut self) {
         let mut dropped = std::mem::take(&mut self.dropped);
         dropped.extend(self.parts());
@@ -74,7 +74,7 @@ impl Loaded {
         };
     }
 
-    /// The record of a classic group counts no more, and got no tombstone.
+    /// Drops an obsolete classic group record that has no tombstone.
     pub(in crate::group) fn drop_classic(&mut self) {
         self.dropped.insert(Part::Classic);
     }
@@ -91,7 +91,7 @@ impl Loaded {
         epochs.into_iter().flatten().chain(of_members)
     }
 
-    /// Gives a group its members. What the log should not have is written anew, or gets its tombstone, with the next batch.
+    /// Restores a group's members. The next batch rewrites or deletes inconsistent records.
     pub(in crate::group) fn restore(mut self, group: &mut Group, effects: &mut Effects, now: Now) {
         group.has_records = true;
         let Some((epoch, topics_hash)) = self.epoch else {
@@ -120,7 +120,7 @@ impl Loaded {
                 group.limit_reader(effects, now.instant, &id);
             }
         }
-        // Of members that the log does not name.
+        // These records belong to members that are not in the log.
         let targets = self.targets.into_keys().map(Part::Target);
         let standings = self.standings.into_keys().map(Part::Standing);
         group.readers.unwritten.extend(targets.chain(standings));

@@ -1,8 +1,10 @@
 //! Subscriptions by regular expression.
 //!
-//! Owns: which topics match, found in pieces so that no core stands still for it.
-//! Never: compares more in one piece than [`WORK_PER_PIECE`]; begins an expression anew because others come or go.
-//! Invariants: a pattern matches a whole name; what was found stays until all names were compared again.
+//! Owns: matching of topic names, in bounded steps that never stall a core.
+//! Never: exceeds [`WORK_PER_PIECE`] in one step; restarts an expression because others are added
+//! or removed.
+//! Invariants: a pattern matches a whole name; earlier matches stay until all names were compared
+//! again.
 //! Source: KIP-848 (SubscribedTopicRegex, RE2 syntax).
 
 #[cfg(test)]
@@ -29,19 +31,20 @@ const PROGRAM_BYTES_MIN: usize = 320;
 const PROGRAM_BYTES_MAX: usize = PROGRAM_BYTES_MIN << 5;
 /// Short alternatives are compared together, so that an expression has at most about twice as many programs.
 const PROGRAMS: usize = 16;
-/// Bytes of programs times bytes of names that one piece compares. The worst expressions take a third of a nanosecond for each.
+/// Work per step, in program bytes times name bytes. The worst expressions take a third of a
+/// nanosecond per unit.
 const WORK_PER_PIECE: usize = 2_600_000;
-/// What it takes to compile a byte of a program, in the same unit.
+/// The cost of compiling a byte of a program, in the same unit.
 const COMPILE_WORK: usize = 48;
-/// What it takes to judge the right to a name, in the same unit.
+/// The cost of authorizing a name, in the same unit.
 const JUDGE_WORK: usize = 4_000;
 /// Names that are fetched together.
 const NAMES_AT_ONCE: usize = 64;
-/// Bytes of a text in a set, besides its own.
+/// Overhead of a string in a set, in bytes.
 const TEXT_BYTES: usize = 64;
-/// Between two pieces others have their turn.
+/// The pause between steps, which lets other work run.
 pub(super) const PAUSE: Duration = Duration::from_millis(4);
-/// At least so long after a look the next one begins when topics changed; a new expression does not wait.
+/// The minimum interval between scans after topic changes. A new expression does not wait.
 const INTERVAL: Duration = Duration::from_secs(10);
 
 const _: () = assert!(
@@ -52,20 +55,20 @@ const _: () = assert!(
 /// Whether every name was compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Look {
-    /// They were.
+    /// All names were compared.
     Complete,
     /// More follows.
     Under,
 }
 
-/// What is known of an expression.
+/// The state of one expression.
 #[derive(Debug, Default)]
 struct Known {
-    /// Subscriptions with it.
+    /// The number of subscriptions that use it.
     users: usize,
-    /// When its turn is, if it is due.
+    /// Its position in the queue, if it is due.
     turn: u64,
-    /// What it matches.
+    /// The matching topics.
     topics: BTreeSet<String>,
 }
 
@@ -73,23 +76,23 @@ struct Known {
 #[derive(Debug, Default)]
 pub(super) struct Patterns {
     known: BTreeMap<String, Known>,
-    /// Expressions that subscriptions ceased to have.
+    /// Expressions that no subscription uses any more.
     unused: BTreeSet<String>,
-    /// Expressions that are to be compared with all names. Whoever came first has the first turn.
+    /// Expressions that wait for a scan, in arrival order.
     due: BTreeSet<(u64, String)>,
-    /// Turns so far.
+    /// The counter for queue positions.
     turns: u64,
-    /// Turns that were given before the first look.
+    /// The counter's value at the first scan.
     first: Option<u64>,
-    /// The one that is compared now. Only its programs are in memory.
+    /// The running scan. Only its programs are in memory.
     scan: Option<Scan>,
     /// The topics that all expressions were compared with, and when.
     last: Option<(TopicsVersion, Instant)>,
-    /// Expressions that match something else than before.
+    /// Expressions whose matches changed.
     news: BTreeSet<String>,
     /// The sender of the last heartbeat. As in Kafka, expressions match only the topics that it may describe.
     pub principal: Option<Arc<Principal>>,
-    /// When the next piece is due.
+    /// When the next step is due.
     pub next: Deadline,
     /// Bytes of the expressions and of what they match.
     bytes: usize,
@@ -107,12 +110,12 @@ impl Patterns {
         self.bytes
     }
 
-    /// For which expressions something else was found since this was asked last.
+    /// Takes the expressions whose matches changed since the last call.
     pub(super) fn take_news(&mut self) -> BTreeSet<String> {
         std::mem::take(&mut self.news)
     }
 
-    /// One more subscription has this expression.
+    /// Adds a reference to an expression.
     pub(super) fn add(&mut self, pattern: &str) {
         if let Some(known) = self.known.get_mut(pattern) {
             known.users += 1;
@@ -129,7 +132,8 @@ impl Patterns {
         self.due.insert((self.turns, pattern.to_owned()));
     }
 
-    /// A subscription with this expression is gone. What it matches is kept for now: the same member may come back at once.
+    /// Drops a reference to an expression. Its matches are kept for now, in case the member rejoins
+    /// at once.
     pub(super) fn remove(&mut self, pattern: &str) {
         if let Some(known) = self.known.get_mut(pattern) {
             known.users -= 1;
@@ -139,7 +143,7 @@ impl Patterns {
         }
     }
 
-    /// Forgets what no subscription has any more.
+    /// Drops unused expressions.
     pub(super) fn forget_unused(&mut self, names: &mut Names) {
         for pattern in std::mem::take(&mut self.unused) {
             let is_unused = self.known.get(&pattern).is_some_and(|one| one.users == 0);
@@ -153,7 +157,7 @@ impl Patterns {
         }
     }
 
-    /// Whether all expressions were compared that were there when the first look began.
+    /// Whether every expression that existed at the first scan has been resolved.
     pub(super) fn knows_first(&self) -> bool {
         let scan = self.scan.iter().map(|scan| scan.turn);
         let next = scan.chain(self.due.first().map(|(turn, _)| *turn)).min();
@@ -202,7 +206,7 @@ impl Patterns {
         Look::Complete
     }
 
-    /// Topics changed: every expression has another turn, after those that wait for one.
+    /// Requeues every expression after a topic change, behind those already waiting.
     fn begin_again(&mut self) {
         for (pattern, known) in &mut self.known {
             let is_waiting = self.due.contains(&(known.turn, pattern.clone()));
@@ -216,7 +220,7 @@ impl Patterns {
 
     fn begin(&mut self, work: &mut Work) -> Option<Scan> {
         let (turn, pattern) = self.due.pop_first()?;
-        // It was compiled when it came; one from a log that cannot be read matches nothing.
+        // The expression compiled when it arrived. An invalid one from the log matches nothing.
         let programs = VecDeque::from(compile(&pattern).unwrap_or_default());
         let bytes = programs.iter().map(|program| program.bytes);
         work.spent += COMPILE_WORK * bytes.sum::<usize>();
@@ -229,7 +233,7 @@ impl Patterns {
         })
     }
 
-    /// Takes over what an expression matches.
+    /// Stores the matches of an expression.
     fn conclude(&mut self, scan: Scan, names: &mut Names) {
         let Some(known) = self.known.get_mut(&scan.pattern) else {
             return;
@@ -252,14 +256,14 @@ fn size(topics: &BTreeSet<String>) -> usize {
     topics.iter().map(|name| TEXT_BYTES + name.len()).sum()
 }
 
-/// What a piece has done so far.
+/// The work done in the current step.
 #[derive(Debug, Default)]
 struct Work {
     spent: usize,
 }
 
 impl Work {
-    /// Whether this much more can be done; then it counts as done.
+    /// Charges this much work if the budget allows it.
     const fn takes(&mut self, more: usize) -> bool {
         let fits = self.spent + more <= WORK_PER_PIECE;
         if fits {
@@ -269,12 +273,12 @@ impl Work {
     }
 }
 
-/// An expression on its way through all names.
+/// The scan of one expression over all names.
 #[derive(Debug)]
 struct Scan {
     turn: u64,
     pattern: String,
-    /// Those that have not seen all names yet. The first one is at work.
+    /// The unfinished programs. The first one is running.
     programs: VecDeque<Program>,
     /// The last name that it has seen.
     after: String,
@@ -322,24 +326,25 @@ impl Scan {
 #[derive(Debug)]
 pub(super) struct Program {
     regex: Regex,
-    /// How large it is at most.
+    /// An upper bound on its size.
     bytes: usize,
-    /// What every name begins with that it matches.
+    /// The literal prefix of all matching names.
     prefix: String,
 }
 
 impl Program {
     /// # Errors
-    /// It cannot be read, or is too large.
+    /// The expression is invalid or too large.
     fn compile(text: &str) -> Result<Self, GroupError> {
         let build = |text: &str, bytes| RegexBuilder::new(text).size_limit(bytes).build();
-        // On its own first: brackets that only fit together with ours are none.
+        // Compile it alone first: unbalanced brackets could otherwise pair with the ones that we
+        // add.
         if text.contains(')') {
             build(text, PROGRAM_BYTES_MAX).map_err(|_| GroupError::InvalidPattern)?;
         }
         let whole = format!("^(?:{text})$");
         let mut bytes = PROGRAM_BYTES_MIN;
-        // A character takes about 32 bytes: what is too small for sure need not be tried.
+        // A character takes about 32 bytes, so skip size limits that are certainly too small.
         while bytes < 16 * text.len() && bytes < PROGRAM_BYTES_MAX {
             bytes *= 2;
         }
@@ -357,7 +362,7 @@ impl Program {
         Err(GroupError::InvalidPattern)
     }
 
-    /// After this come the names with its prefix.
+    /// The cursor just before the names with its prefix.
     fn start(&self) -> String {
         let mut start = self.prefix.clone();
         if let Some(last) = start.pop() {
@@ -372,7 +377,7 @@ impl Program {
 /// Compiles an expression that must match a whole name.
 ///
 /// # Errors
-/// It cannot be read, or is too large.
+/// The expression is invalid or too large.
 pub(super) fn compile(pattern: &str) -> Result<Vec<Program>, GroupError> {
     if pattern.len() > PATTERN_BYTES_MAX {
         return Err(GroupError::InvalidPattern);
@@ -382,7 +387,7 @@ pub(super) fn compile(pattern: &str) -> Result<Vec<Program>, GroupError> {
     let parts = alternatives(whole).into_iter().map(Program::compile);
     let programs: Result<Vec<_>, _> = parts.collect();
     programs.or_else(|_| {
-        // Where alternatives end is not always as simple as `bars` thinks.
+        // `bars` can misjudge where alternatives end.
         let program = Program::compile(&text).map(|program| vec![program]);
         program.or_else(|error| {
             let parts = spread(whole).ok_or(error)?;
@@ -391,7 +396,7 @@ pub(super) fn compile(pattern: &str) -> Result<Vec<Program>, GroupError> {
     })
 }
 
-/// The brackets and bars of an expression: where each is, and in how many groups.
+/// The position and nesting depth of each bracket and bar.
 fn outline(text: &str) -> Vec<(usize, u8, usize)> {
     let (mut groups, mut classes, mut is_escaped) = (0_usize, 0_usize, false);
     let mut outline = Vec::new();
@@ -417,13 +422,13 @@ fn outline(text: &str) -> Vec<(usize, u8, usize)> {
     outline
 }
 
-/// Places of the bars between the alternatives of an expression.
+/// Positions of the bars between the alternatives of an expression.
 fn bars(text: &str) -> impl Iterator<Item = usize> {
     let outline = outline(text).into_iter();
     outline.filter_map(|(at, byte, groups)| (byte == b'|' && groups == 0).then_some(at))
 }
 
-/// An expression without what says that it matches a whole name, and without a group around all of it.
+/// Strips the anchors and an enclosing group from an expression.
 fn peeled(text: &str) -> &str {
     let text = text.strip_prefix('^').unwrap_or(text);
     let end = text.strip_suffix('$').filter(|end| !end.ends_with('\\'));
@@ -439,7 +444,7 @@ fn peeled(text: &str) -> &str {
     }
 }
 
-/// An expression that is too large as several: one for some of the alternatives in its longest group.
+/// Splits an oversized expression by distributing the alternatives of its longest group.
 fn spread(text: &str) -> Option<Vec<String>> {
     let outline = outline(text).into_iter();
     let brackets = outline.filter(|(_, byte, groups)| *byte != b'|' && *groups == 0);
@@ -473,7 +478,7 @@ fn alternatives(text: &str) -> Vec<&str> {
     parts
 }
 
-/// What every name begins with that this matches.
+/// The literal prefix of all names that an expression matches.
 fn prefix_of(text: &str) -> String {
     let mut prefix = String::new();
     if bars(text).next().is_some() {

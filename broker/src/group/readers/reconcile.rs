@@ -1,8 +1,9 @@
-//! How a member gets from what it reads to what it is to read.
+//! Reconciliation of a member's assignment with its target.
 //!
-//! Owns: [`Standing`], and the one step that a heartbeat takes it on.
+//! Owns: [`Standing`], and the step that one heartbeat takes.
 //! Never: gives a member a partition that another one holds.
-//! Invariants: a member moves to the epoch of a target only after it has given up what is not in it.
+//! Invariants: a member moves to the epoch of a target only after it has released all partitions
+//! outside it.
 //! Source: KIP-848 (reconciliation), KIP-1251 (epochs of partitions).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,10 +13,10 @@ use model::ids::{Generation, TopicPartition};
 /// Partitions with the epochs in which their member got them.
 pub(super) type Held = BTreeMap<TopicPartition, Generation>;
 
-/// How far a member is.
+/// A member's reconciliation progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::group) enum Progress {
-    /// It reads all that it is to read.
+    /// It owns its whole target.
     #[default]
     Stable,
     /// It must give partitions up.
@@ -24,44 +25,44 @@ pub(in crate::group) enum Progress {
     Waiting,
 }
 
-/// Whether a member is there.
+/// Whether a member is present.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::group) enum Presence {
-    /// It is.
+    /// It is present.
     #[default]
     Here,
-    /// It is static and comes back before its session ends.
+    /// A static member that left and may return before its session expires.
     Away,
 }
 
-/// Where a member stands with its partitions.
+/// A member's reconciliation state for partitions.
 pub(super) type Standing = StandingWith<Held>;
 
-/// Where a member stands. `H` holds partitions, or the tasks of a streams group.
+/// A member's reconciliation state. `H` holds partitions, or the tasks of a streams group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::group) struct StandingWith<H> {
     /// Its epoch.
     pub epoch: Generation,
-    /// The one before: if the answer with the new one was lost, the member comes with this.
+    /// The previous epoch, which the member sends if it missed the last response.
     pub previous: Generation,
-    /// Whether it is there.
+    /// Whether it is present.
     pub presence: Presence,
-    /// How far it is.
+    /// Its progress.
     pub progress: Progress,
-    /// What it reads.
+    /// Its current assignment.
     pub assigned: H,
-    /// What it must give up.
+    /// The part that it must release.
     pub revoking: H,
 }
 
-/// Where a member is to get.
+/// The goal of a reconciliation.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Goal<'a> {
     /// The epoch of the target.
     pub epoch: Generation,
-    /// What it is to read.
+    /// The target assignment.
     pub target: &'a BTreeSet<TopicPartition>,
-    /// What it says it reads now; `None` if it does not say.
+    /// The partitions that it reports to own; `None` if it reports nothing.
     pub owned: Option<&'a BTreeSet<TopicPartition>>,
 }
 
@@ -88,22 +89,22 @@ pub(super) fn leave_one_holder(mut standings: Vec<&mut Standing>) {
     }
 }
 
-/// What a step changed.
+/// The effect of a step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Change {
     /// Nothing.
     #[default]
     Nothing,
-    /// How far the member is.
+    /// The member's progress changed.
     Progress,
-    /// What it is told to read.
+    /// The assignment changed.
     Assignment,
 }
 
 /// A step towards a goal.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Step {
-    /// What it changed.
+    /// The kind of change.
     pub kind: Change,
     /// Partitions that others may get now.
     pub given_up: Vec<TopicPartition>,
@@ -112,7 +113,7 @@ pub(super) struct Step {
 }
 
 impl Standing {
-    /// Partitions that nobody else may get.
+    /// Partitions that no other member may get.
     pub(super) fn held(&self) -> impl Iterator<Item = TopicPartition> {
         self.assigned.keys().chain(self.revoking.keys()).copied()
     }
@@ -154,7 +155,7 @@ impl Standing {
         step
     }
 
-    /// Moves to the epoch of the goal, with what is free; that.
+    /// Moves to the goal's epoch, takes the free target partitions and returns them.
     fn take(
         &mut self,
         goal: &Goal<'_>,
@@ -177,7 +178,7 @@ impl Standing {
         taken
     }
 
-    /// Whether a member that comes with this epoch is the one that is known, the last answer to it lost or not.
+    /// Whether this epoch is valid for the member, allowing for one lost response.
     pub(super) fn knows(
         &self,
         epoch: Generation,
@@ -193,7 +194,7 @@ impl Standing {
         self.presence == Presence::Here && (epoch == self.epoch || is_behind())
     }
 
-    /// The member is away and keeps what it reads.
+    /// Marks the member as away. It keeps its assignment.
     pub(super) fn pause(&mut self) {
         self.presence = Presence::Away;
         self.progress = Progress::Stable;
@@ -203,7 +204,7 @@ impl Standing {
         }
     }
 
-    /// The member begins anew with what it reads.
+    /// Restarts the member with its current assignment.
     pub(super) fn begin_again(&mut self) {
         self.presence = Presence::Here;
         self.epoch = Generation::new(0);

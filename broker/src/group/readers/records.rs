@@ -2,7 +2,7 @@
 //!
 //! Owns: which part of a group a key names; writing and reading the values.
 //! Never: panics or over-allocates on bytes that were read.
-//! Invariants: what is written decodes to the same; every part has one key.
+//! Invariants: every record round-trips; every part has one key.
 //! Source: docs/format.md#committed-offsets; the schemas `ConsumerGroup*Key` and `ConsumerGroup*Value` v0.
 
 #[cfg(test)]
@@ -38,11 +38,11 @@ pub enum Part {
     Epoch,
     /// Epoch of the targets.
     TargetEpoch,
-    /// What a member says of itself.
+    /// A member's metadata.
     Member(String),
-    /// What a member is to read.
+    /// A member's target assignment.
     Target(String),
-    /// Where a member stands.
+    /// A member's current assignment.
     Standing(String),
     /// A record of a streams group.
     Streams(Piece),
@@ -77,14 +77,14 @@ impl Part {
     }
 }
 
-/// Key of the timer for the next piece of names.
+/// Key of the timer for the next matching step.
 pub(super) fn patterns_key(group: &str) -> TimerKey {
     TimerKey::Patterns {
         group: group.to_owned(),
     }
 }
 
-/// A part is gone.
+/// The tombstone of a part.
 pub(super) fn tombstone(group: &str, part: &Part) -> Record {
     let mut key = BytesMut::with_capacity(64 + group.len());
     key.put_i16(part.key_version());
@@ -104,7 +104,7 @@ pub(super) fn tombstone(group: &str, part: &Part) -> Record {
     }
 }
 
-/// What the log is to say of a part: a tombstone if it is gone, or if the group is managed no more.
+/// The current record of a part; a tombstone if it is gone or the group has left this protocol.
 pub(super) fn record(group: &str, part: &Part, (readers, is_managed): (&Readers, bool)) -> Record {
     let mut out = BytesMut::with_capacity(128);
     out.put_i16(VALUE_VERSION);
@@ -148,7 +148,7 @@ pub(in crate::group) fn put_tag(out: &mut BytesMut, bytes: &[u8]) {
     out.put_slice(bytes);
 }
 
-/// A number of things, as it is.
+/// Writes a plain count.
 pub(in crate::group) fn put_count(out: &mut BytesMut, count: usize) {
     put_varint(out, u32::try_from(count).unwrap_or(u32::MAX));
 }
@@ -256,7 +256,7 @@ fn put_standing(out: &mut BytesMut, standing: &Standing) {
 /// The fields of a value.
 ///
 /// # Errors
-/// It has another version, or none.
+/// The version is missing or unsupported.
 pub(in crate::group) fn fields(bytes: &[u8]) -> Result<Fields<'_>, RecordError> {
     Fields::of_value(bytes, VALUE_VERSION).map(|(fields, _)| fields)
 }
@@ -281,7 +281,7 @@ pub(super) fn epoch(bytes: &[u8]) -> Result<(Generation, u64), RecordError> {
     Ok((epoch, hash))
 }
 
-/// Reads what a member says of itself.
+/// Reads a member's metadata.
 ///
 /// # Errors
 /// Unknown version or malformed bytes.
@@ -290,7 +290,7 @@ pub(super) fn member(bytes: &[u8]) -> Result<Reader, RecordError> {
     read_member(&mut fields).ok_or(RecordError::Malformed)
 }
 
-/// Reads what a member is to read.
+/// Reads a member's target assignment.
 ///
 /// # Errors
 /// Unknown version or malformed bytes.
@@ -302,7 +302,7 @@ pub(super) fn target(bytes: &[u8]) -> Result<BTreeSet<TopicPartition>, RecordErr
         .ok_or(RecordError::Malformed)
 }
 
-/// Reads where a member stands.
+/// Reads a member's current assignment.
 ///
 /// # Errors
 /// Unknown version or malformed bytes.

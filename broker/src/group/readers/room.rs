@@ -1,8 +1,9 @@
-//! How much members may bring.
+//! Memory limits for members.
 //!
-//! Owns: what a member's texts weigh, and whether there is room for them.
-//! Never: refuses a member for partitions, which it did not choose, or for what it brought before.
-//! Invariants: whatever a client can make longer is counted.
+//! Owns: size estimates of member data, and admission by size.
+//! Never: refuses a member for partitions, which it did not choose, or for data that was already
+//! accepted.
+//! Invariants: every field whose size a client controls is counted.
 //! Source: docs/design/kafka.md#newer-protocols.
 
 use std::collections::BTreeSet;
@@ -34,7 +35,7 @@ impl ClassicReader {
 }
 
 impl Reader {
-    /// Bytes of what the member says of itself.
+    /// Bytes of the member's client-supplied data.
     pub(super) fn said(&self, id: &str) -> usize {
         let texts = [&self.instance, &self.rack, &self.pattern];
         let texts: usize = texts.into_iter().map(|text| optional(text.as_ref())).sum();
@@ -49,7 +50,7 @@ impl Reader {
     }
 }
 
-/// Bytes of what a heartbeat, or a join in its words, brings.
+/// Bytes of the data in a heartbeat or translated join.
 fn asked(beat: &Beat, classic: Option<&ClassicReader>) -> usize {
     let texts = [&beat.instance, &beat.rack, &beat.pattern];
     let texts: usize = texts.into_iter().map(|text| optional(text.as_ref())).sum();
@@ -58,7 +59,7 @@ fn asked(beat: &Beat, classic: Option<&ClassicReader>) -> usize {
 }
 
 impl Group {
-    /// Whether a member may come, or bring this. Who brings no more than before always may.
+    /// Checks that the member's data fits. Data that does not grow always fits.
     ///
     /// # Errors
     /// The group, or the shard, is full.
@@ -88,7 +89,7 @@ impl Group {
         }
     }
 
-    /// What the member brought whose place this one has or takes; `None` if it has none.
+    /// The bytes of the member that this one is or replaces; `None` for a new member.
     fn brought(&self, beat: &Beat) -> Option<usize> {
         let (statics, is_managed) = match self.phase {
             Phase::Consumer => (&self.readers.statics, true),

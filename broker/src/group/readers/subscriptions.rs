@@ -1,6 +1,6 @@
-//! What the members of a group subscribe to.
+//! The subscriptions of a group's members.
 //!
-//! Owns: each distinct subscription, once; how many ask for a topic.
+//! Owns: each distinct subscription, stored once; reference counts of topics.
 //! Never: looks at all members: a member that subscribes as others do costs one look-up.
 //! Invariants: a name is among [`Names`] while a subscription has it or an expression matches it.
 //! Source: KIP-848; docs/design/kafka.md#newer-protocols.
@@ -20,17 +20,17 @@ use crate::coordinator::{Topics, TopicsVersion};
 /// Topics by name, with id and number of partitions.
 pub(super) type Found = BTreeMap<String, (TopicId, u32)>;
 
-/// Names that are asked for.
+/// The subscribed names.
 #[derive(Debug, Default)]
 pub(super) struct Names {
-    /// How many ask for each.
+    /// The reference count of each name.
     counts: BTreeMap<String, usize>,
-    /// Those that began or ceased to be asked for since they were looked up last.
+    /// Names added or removed since the last lookup.
     news: BTreeSet<String>,
 }
 
 impl Names {
-    /// One more asks for it.
+    /// Adds a reference to a name.
     pub(super) fn add(&mut self, name: &str) {
         if let Some(count) = self.counts.get_mut(name) {
             *count += 1;
@@ -40,7 +40,7 @@ impl Names {
         }
     }
 
-    /// One less asks for it.
+    /// Drops a reference to a name.
     pub(super) fn remove(&mut self, name: &str) {
         let Some(count) = self.counts.get_mut(name) else {
             return;
@@ -53,10 +53,10 @@ impl Names {
     }
 }
 
-/// What a member knows of its subscription, which others may have, too.
+/// A member's handle to a possibly shared subscription.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Share {
-    /// Tells it from the others.
+    /// Identifies the subscription.
     pub number: u64,
     /// Bytes of its topics: they are added up once.
     pub bytes: usize,
@@ -67,7 +67,7 @@ pub(super) struct Share {
 struct Shared {
     share: Share,
     members: usize,
-    /// Places of its topics among all that were found, ascending; `None` until somebody asks.
+    /// Ascending indexes of its topics among the resolved ones; computed on demand.
     places: Option<Vec<usize>>,
 }
 
@@ -76,17 +76,17 @@ struct Shared {
 pub(super) struct Subscriptions {
     /// By topics and expression, which is empty if there is none.
     all: BTreeMap<BTreeSet<String>, BTreeMap<String, Shared>>,
-    /// Subscriptions so far.
+    /// The counter for subscription numbers.
     numbers: u64,
     names: Names,
     /// The expressions.
     pub patterns: Patterns,
-    /// The topics of the broker as they were looked at.
+    /// The topics version of the last lookup.
     seen: TopicsVersion,
 }
 
 impl Subscriptions {
-    /// One more member has this subscription.
+    /// Adds a reference to a subscription.
     pub(super) fn add(&mut self, topics: &BTreeSet<String>, pattern: Option<&str>) -> Share {
         let pattern = pattern.unwrap_or_default();
         let shared = self.all.get_mut(topics);
@@ -116,7 +116,7 @@ impl Subscriptions {
         share
     }
 
-    /// A member with this subscription is gone, or has another one now.
+    /// Drops a reference to a subscription.
     pub(super) fn remove(&mut self, topics: &BTreeSet<String>, pattern: Option<&str>) {
         let pattern = pattern.unwrap_or_default();
         let Some(by_pattern) = self.all.get_mut(topics) else {
@@ -146,7 +146,8 @@ impl Subscriptions {
         self.patterns.forget_unused(&mut self.names);
     }
 
-    /// Whether somebody may ask for this topic. After a start it is not known at once what expressions match.
+    /// Whether a member may subscribe to this topic. After a restart, pattern matches are unknown
+    /// for a while.
     pub(super) fn reads(&self, topic: &str) -> bool {
         self.names.counts.contains_key(topic) || !self.patterns.knows_first()
     }
@@ -156,7 +157,7 @@ impl Subscriptions {
         self.patterns.look(now, topics, &mut self.names)
     }
 
-    /// Brings up to date what the subscriptions come to; whether it is something else than before.
+    /// Resolves the subscriptions again. Returns whether the result changed.
     pub(super) fn refresh(&mut self, found: &mut Option<Found>, topics: &dyn Topics) -> bool {
         let resolve = |name: &String| {
             let (_, id, partitions) = topics.resolve(&TopicKey::Name(name.clone()))?;
@@ -191,7 +192,7 @@ impl Subscriptions {
         is_other || !matched.is_empty()
     }
 
-    /// By subscription: the places of its topics among all that were found, and which one a number stands for.
+    /// The topic indexes of each subscription, and the index for each subscription number.
     pub(super) fn places(&mut self, found: &Found) -> (Vec<&[usize]>, BTreeMap<u64, usize>) {
         let all = self.all.values().flat_map(BTreeMap::values);
         let index: BTreeMap<&str, usize> = match all.into_iter().all(|one| one.places.is_some()) {

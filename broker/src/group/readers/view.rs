@@ -2,7 +2,7 @@
 //!
 //! Owns: states and views.
 //! Never: shows a topic that is gone.
-//! Invariants: what a member has not given up yet is still shown as its own.
+//! Invariants: partitions under revocation are still shown as the member's.
 //! Source: KIP-848 (ConsumerGroupDescribe), KIP-1099.
 
 use api::group::consumer::{AssignedTopic, ReaderView, ReadersView};
@@ -72,7 +72,7 @@ impl Readers {
         members.collect()
     }
 
-    /// Everything there is to know.
+    /// The full description.
     pub(in crate::group) fn view(&self, topics: &dyn Topics) -> ReadersView {
         let members = self.members.iter().map(|(id, reader)| {
             let standing = &reader.standing;

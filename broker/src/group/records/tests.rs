@@ -244,7 +244,7 @@ fn no_cut_or_altered_record_does_harm() {
             let at = usize::try_from(prng.below(bytes.len() as u64)).unwrap();
             bytes[at] = prng.next_u64().to_le_bytes()[0];
         }
-        // Whatever comes out, it came out without a panic.
+        // Any result is fine as long as nothing panics.
         drop((
             decode_group(&bytes),
             decode_offset(&bytes),

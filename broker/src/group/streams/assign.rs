@@ -16,7 +16,7 @@ use api::group::streams::{Role, Task, TaskOffsets, Tasks};
 
 /// Passes that move standbys to members with less load. Each improves the balance; two or three reach it.
 const LEVELLING_PASSES_MAX: usize = 8;
-/// Tasks per thread are compared in these parts of one.
+/// The fixed-point scale for comparing tasks per thread.
 const SHARE_PARTS: usize = 1_024;
 
 /// A member as the assignor sees it.

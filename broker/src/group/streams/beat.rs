@@ -1,6 +1,6 @@
 //! StreamsGroupHeartbeat: a member joins, stays or leaves.
 //!
-//! Owns: membership, the bounds on what members bring, and the moment of a new assignment.
+//! Owns: membership, the bounds on member data, and the moment of a new assignment.
 //! Never: changes a member for a heartbeat that it refuses.
 //! Invariants: a heartbeat in a stable group writes nothing and looks at no other member.
 //! Source: KIP-1071, KIP-1263.
@@ -26,7 +26,7 @@ use crate::group::effects::Effects;
 use crate::group::readers::reconcile::{Presence, Progress};
 use crate::group::readers::{overdue_key, session_key};
 
-/// Everything around a group while it handles one input.
+/// The context of a group while it handles one input.
 pub(super) struct Turn<'a> {
     pub effects: &'a mut Effects,
     pub now: Now,
@@ -49,7 +49,7 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// Whether the groups of this core may grow by so many bytes.
+    /// Whether the groups of this core may grow by this many bytes.
     pub(super) const fn has_room(&self, bytes: usize) -> bool {
         bytes == 0 || self.effects.held + bytes <= self.effects.config.held_bytes_max
     }
@@ -142,7 +142,7 @@ impl Streams {
         })
     }
 
-    /// The id of the member whose place a joining one takes; its own id if there is no other.
+    /// The id of the member that a joining one replaces, or its own id.
     fn place_of(&self, turn: &Turn<'_>, beat: &StreamsBeat) -> Result<String, GroupError> {
         let instance = beat.profile.instance.as_ref();
         let holder = instance.and_then(|instance| self.statics.get(instance));
@@ -199,7 +199,7 @@ impl Streams {
         })
     }
 
-    /// Takes over what a member says about itself.
+    /// Applies the attributes in a heartbeat.
     fn update(&mut self, turn: &Turn<'_>, beat: &mut StreamsBeat) -> Result<(), GroupError> {
         let id = &beat.member;
         let thread = self.members.get(id).ok_or(GroupError::UnknownMember)?;
@@ -366,7 +366,7 @@ impl Streams {
         self.changed.insert(Piece::Standing(id.to_owned()));
         let mut revoked = before.revoking.keys();
         if revoked.any(|replica| !standing.revoking.contains_key(replica)) {
-            // A member that gave something up has its whole time again for the rest.
+            // A member that released tasks gets a fresh timeout for the rest.
             thread.overdue.clear();
         }
         if standing.assigned != before.assigned {
@@ -377,7 +377,7 @@ impl Streams {
         }
     }
 
-    /// Starts a member's session anew, and its time to give up tasks unless that is running.
+    /// Restarts a member's session, and starts its rebalance timeout unless that is running.
     pub(super) fn set_timers(&mut self, turn: &mut Turn<'_>, id: &str) {
         let Some(thread) = self.members.get_mut(id) else {
             return;

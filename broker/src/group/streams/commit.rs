@@ -1,6 +1,6 @@
 //! Offsets of the members of a streams group.
 //!
-//! Owns: who may commit which partition, in a transaction or not, and who may fetch offsets.
+//! Owns: validation of offset commits, transactional or not, and of offset fetches.
 //! Never: takes an offset with an old epoch for a task that has moved since.
 //! Invariants: a rebalance does not fail the commits of tasks that stay where they are.
 //! Source: KIP-1071, KIP-1251.
@@ -17,7 +17,7 @@ impl Streams {
     /// Whether this member, or a tool, may commit now.
     ///
     /// # Errors
-    /// What all elements are answered with.
+    /// The error for all elements.
     pub(in crate::group) fn admit_commit(&self, key: &MemberKey) -> Result<(), GroupError> {
         if key.generation.is_none() && self.members.is_empty() {
             return Ok(());
@@ -48,7 +48,7 @@ impl Streams {
         });
     }
 
-    /// Whether the asker may go on from the committed offsets.
+    /// Checks that the caller may resume from the committed offsets.
     ///
     /// # Errors
     /// It names a member that is unknown or has another epoch.

@@ -1,6 +1,7 @@
 //! How a group becomes a streams group, loses members, and ceases to be one.
 //!
-//! Owns: the way of a heartbeat to its group; timeouts; offline migration from and to the classic protocol.
+//! Owns: routing a heartbeat to its group; timeouts; offline migration from and to the classic
+//! protocol.
 //! Never: changes the protocol of a group that has members.
 //! Invariants: `Group::streams` is set exactly in `Phase::Streams`; committed offsets survive a migration.
 //! Source: KIP-1071 (offline migration).
@@ -48,7 +49,7 @@ impl Groups {
     }
 }
 
-/// Checks what needs no group.
+/// Runs the checks that need no group.
 fn check(beat: &mut StreamsBeat) -> Result<(), StreamsRefused> {
     clip(&mut beat.profile.client_id);
     let mut all = texts(&beat.profile).chain([beat.member.as_str()]);
@@ -83,7 +84,7 @@ impl Group {
                 if !turn.has_room(streams.bytes()) {
                     return Err(GroupError::Full.into());
                 }
-                // The group changes only for a member that gets in.
+                // The group changes only for a member that is admitted.
                 let answer = streams.hear(turn, beat)?;
                 streams.changed.extend(Piece::OF_GROUP);
                 self.readers.remember([Part::Classic]);
@@ -101,7 +102,7 @@ impl Group {
         self.streams = Some(Box::new(streams));
     }
 
-    /// Leaves a streams group an empty classic one. The tombstones go with the next batch.
+    /// Turns a streams group into an empty classic one. The tombstones go with the next batch.
     pub(in crate::group) fn end_streams(&mut self, effects: &mut Effects) {
         let Some(mut streams) = self.streams.take() else {
             return;

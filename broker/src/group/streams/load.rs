@@ -21,7 +21,7 @@ use crate::group::readers::reconcile::Progress;
 use crate::group::readers::records::Part;
 use crate::group::state::{Group, Phase};
 
-/// What was read of one group.
+/// The replayed state of one group.
 #[derive(Debug, Default)]
 pub(in crate::group) struct Loaded {
     values: BTreeMap<Piece, Value>,
@@ -48,7 +48,7 @@ impl Loaded {
         Ok(())
     }
 
-    /// Whether the log has nothing of the group any more.
+    /// Whether the log has no live record of the group.
     pub(in crate::group) fn is_nothing(&self) -> bool {
         self.values.is_empty()
     }

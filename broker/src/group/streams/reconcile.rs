@@ -2,8 +2,9 @@
 //!
 //! Owns: [`Standing`], [`Holders`], and the step that one heartbeat takes.
 //! Never: hands out an active task that is still held, or any task that another thread of the process holds.
-//! Invariants: a member reaches the epoch of a target only after it gave up what was revoked; a task that only changes
-//! its role stays with its member throughout, so that state in memory survives.
+//! Invariants: a member reaches the epoch of a target only after it released its revoked tasks; a
+//! task that only changes its role stays with its member throughout, so that state in memory
+//! survives.
 //! Source: KIP-1071 (reconciliation), KIP-1251.
 
 use std::collections::BTreeMap;
@@ -17,7 +18,7 @@ use crate::group::readers::reconcile::{Presence, Progress, StandingWith};
 /// Tasks with the epochs in which their member got them.
 pub(super) type Held = BTreeMap<Replica, Generation>;
 
-/// Where a member stands with its tasks.
+/// A member's reconciliation state for tasks.
 pub(super) type Standing = StandingWith<Held>;
 
 /// A member among the holders.
@@ -92,7 +93,8 @@ impl Standing {
         self.presence == Presence::Here && (epoch == self.epoch || is_behind())
     }
 
-    /// Takes the member as near to its target as it can get now. `owned` is what it says it runs.
+    /// Moves the member as close to its target as possible. `owned` holds the tasks that it
+    /// reports.
     pub(super) fn approach(
         &mut self,
         (epoch, target): (Generation, &Tasks),

@@ -2,7 +2,7 @@
 //!
 //! Owns: which piece of a group a key names; writing and reading the values.
 //! Never: panics or over-allocates on bytes that were read; accepts a topology that a heartbeat could not bring.
-//! Invariants: what is written decodes to the same.
+//! Invariants: every record round-trips.
 //! Source: docs/format.md#committed-offsets; the schemas `StreamsGroup*Key` and `StreamsGroup*Value` v0.
 
 use std::collections::BTreeMap;
@@ -40,11 +40,11 @@ pub enum Piece {
     Topology,
     /// The epoch of the targets.
     TargetEpoch,
-    /// What a member says about itself.
+    /// A member's metadata.
     Member(String),
     /// The target of a member.
     Target(String),
-    /// Where a member stands.
+    /// A member's current assignment.
     Standing(String),
 }
 

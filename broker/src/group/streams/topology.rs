@@ -32,7 +32,7 @@ type Counts<'a> = BTreeMap<&'a str, u32>;
 /// Why there are no tasks.
 type Obstacle = (Status, String);
 
-/// What a topology comes to with the present topics.
+/// A topology resolved against the current topics.
 #[derive(Debug, Default)]
 pub(super) struct Layout {
     /// The number of tasks of each subtopology; empty while there is an obstacle.

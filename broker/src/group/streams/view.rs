@@ -1,4 +1,4 @@
-//! What members and tools are told about a streams group.
+//! Responses and descriptions of a streams group.
 //!
 //! Owns: the answer to a heartbeat, statuses, routes for interactive queries, descriptions.
 //! Never: changes an assignment.

@@ -1,4 +1,4 @@
-//! Random members, crashes and disk faults against what must always hold.
+//! Invariants under random members, crashes and disk faults.
 //!
 //! Checked (S21 in docs/design/testing.md#checked-properties): one owner per generation and partition; acknowledged commits survive a
 //! restart; acknowledged offsets never go back; every command is answered; the group settles when faults end.
@@ -256,7 +256,7 @@ impl World {
             other => panic!("{other:?}"),
         };
         let client = &self.clients[index];
-        // If it goes on in the same generation, it would be the client that turns its own offsets back.
+        // Within the same generation, the client itself would be rewinding its offsets.
         let key = client.key(generation);
         self.delayed.retain(|delayed| delayed.key != key);
         let who = client
@@ -312,7 +312,7 @@ impl World {
         });
     }
 
-    /// The client's next commit stays on the way and the client joins again.
+    /// Delays the client's next commit while it rejoins.
     fn delay(&mut self, index: usize) {
         let client = &mut self.clients[index];
         let Stage::Active(generation) = client.stage else {

@@ -27,7 +27,7 @@ pub(super) fn joins(member: &str) -> Beat {
     }
 }
 
-/// A member that has nothing to say but that it lives.
+/// A heartbeat without changes.
 pub(super) fn lives(beaten: &Beaten) -> Beat {
     Beat {
         wish: Wish::Stay(beaten.epoch),
@@ -38,7 +38,7 @@ pub(super) fn lives(beaten: &Beaten) -> Beat {
     }
 }
 
-/// The same member says what it reads.
+/// The same heartbeat with the owned partitions.
 pub(super) fn owns(beaten: &Beaten, partitions: &[u32]) -> Beat {
     Beat {
         owned: Some(places(partitions)),

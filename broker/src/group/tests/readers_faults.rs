@@ -22,7 +22,7 @@ fn range(beat: Beat) -> Beat {
     }
 }
 
-/// Says everything, as a client does that did not hear an answer.
+/// A full heartbeat, as sent after a lost response.
 fn whole(beaten: &Beaten, owned: &[u32]) -> Beat {
     Beat {
         wish: Wish::Stay(beaten.epoch),
@@ -86,7 +86,7 @@ fn of_two_members_that_the_log_gives_a_partition_the_later_one_has_it() {
     bench.disk = Disk::Stalls;
     bench.sends(range(whole(&b, &[2, 3])));
     bench.sends(lives(&a));
-    // That `b` gave something up is refused; that `a` got it is durable.
+    // The record of `b`'s revocation is refused; that of `a`'s assignment is durable.
     bench.reject_first();
     bench.release();
     bench.disk = Disk::Works;

@@ -23,7 +23,7 @@ enum Kind {
     Cooperative,
 }
 
-/// What happens besides talk.
+/// The injected faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Faults {
     /// Clients come and go.
@@ -50,7 +50,7 @@ struct Client {
     reads: Places,
     told: Places,
     waits: Option<Waits>,
-    /// Says everything with its next heartbeat.
+    /// Sends a full heartbeat next.
     is_unsure: bool,
     must_rejoin: bool,
     is_away: bool,
@@ -79,7 +79,7 @@ fn metadata(owned: &Places) -> Bytes {
     readers_moves::cooperative(&owned)
 }
 
-/// A leader's assignment: everyone keeps a fair share of what it has, and gets of the rest what nobody reads.
+/// A leader's assignment: each member keeps a fair share of its partitions and gets unowned ones.
 fn share_out(members: &[(String, Option<String>, Bytes)]) -> Vec<(String, Bytes)> {
     let owned = |metadata: &Bytes| read(&subscription::Subscription::read(metadata).unwrap().owned);
     let most = (PARTITIONS as usize).div_ceil(members.len().max(1));
@@ -160,7 +160,7 @@ impl Client {
         }
     }
 
-    /// An answer does not come; the client says everything again.
+    /// Drops a response, so the client sends a full heartbeat.
     fn lose_answer(&mut self) {
         if matches!(self.waits, Some(Waits::Beat(_))) {
             self.waits = None;
@@ -192,7 +192,7 @@ impl Client {
         }
     }
 
-    /// Gives up what it is not to read, or begins to read what it is.
+    /// Releases revoked partitions, or starts reading assigned ones.
     fn obey(&mut self) {
         if self.kind != Kind::Consumer {
             return;
@@ -337,7 +337,7 @@ impl World {
         client.waits = Some(Waits::Join(self.bench.join(join)));
     }
 
-    /// A process ends in good order, or begins again.
+    /// Stops a client cleanly, or restarts it.
     fn come_or_go(&mut self, at: usize) {
         let mut client = self.clients.remove(at);
         if client.is_away {
@@ -430,7 +430,7 @@ impl World {
         for client in &mut self.clients {
             client.is_away = false;
         }
-        // Whoever went without a word is gone after its session.
+        // Members that vanished expire with their sessions.
         for _ in 0..200 {
             for at in 0..self.clients.len() {
                 self.talk(at);

@@ -28,7 +28,7 @@ pub(super) fn cooperative(owned: &[u32]) -> Bytes {
     out.into()
 }
 
-/// What a sync gave.
+/// The assignment from a sync.
 fn read(synced: &Synced) -> Vec<u32> {
     let named = subscription::assigned(&synced.assignment).unwrap();
     let partitions = named.iter().flat_map(|(_, partitions)| partitions);

@@ -1,4 +1,4 @@
-//! Random members of the consumer protocol, crashes and disk faults against what must always hold.
+//! Invariants of the consumer protocol under random members, crashes and disk faults.
 //!
 //! Checked: no two members read one partition; every heartbeat is answered; when faults end, everything is read and shared evenly.
 
@@ -17,11 +17,11 @@ struct Client {
     /// `None` before it joins.
     epoch: Option<Generation>,
     reads: BTreeSet<TopicPartition>,
-    /// What it was told to read; it gives up the rest first, which takes a while.
+    /// Its last assignment. It releases the other partitions first, which takes a while.
     told: BTreeSet<TopicPartition>,
     /// Waits for this answer.
     ticket: Option<u64>,
-    /// Changed something since its last whole heartbeat, or does not know what was heard of it.
+    /// It has changed since its last full heartbeat, or missed a response.
     is_unsure: bool,
 }
 
@@ -34,7 +34,7 @@ impl Client {
         self.told.clear();
     }
 
-    /// Whoever says what it reads begins with nothing else until it is told again.
+    /// A client that reports its partitions starts no others until it gets a new assignment.
     fn beat(&mut self) -> Beat {
         let whole = Beat {
             instance: self.instance.clone(),
@@ -69,7 +69,7 @@ impl Client {
         }
     }
 
-    /// Gives up what it is not to read, or begins to read what it is.
+    /// Releases revoked partitions, or starts reading assigned ones.
     fn obey(&mut self) {
         if self.reads.is_subset(&self.told) {
             self.reads.clone_from(&self.told);
@@ -120,7 +120,7 @@ impl World {
                 self.bench.advance(millis);
             }
             80..83 => self.leave(at),
-            // The answer is lost; the client says everything again.
+            // The answer is lost; the client sends a full heartbeat.
             83..88 => {
                 self.clients[at].ticket = None;
                 self.clients[at].is_unsure = true;
@@ -155,7 +155,7 @@ impl World {
         }
     }
 
-    /// Whoever leaves reads nothing any more before it says so.
+    /// A client stops reading before it leaves.
     fn leave(&mut self, at: usize) {
         let next = self.fresh_id();
         let client = &mut self.clients[at];
@@ -200,7 +200,7 @@ impl World {
     fn settle(&mut self) {
         self.bench.release();
         self.bench.disk = Disk::Works;
-        // Whoever went without a word is gone after its session.
+        // Members that vanished expire with their sessions.
         for _ in 0..200 {
             for at in 0..self.clients.len() {
                 self.talk(at);

@@ -1,4 +1,4 @@
-//! What all groups of a shard may hold together.
+//! Tests of the memory limit for all groups of a shard.
 
 use super::*;
 
@@ -21,7 +21,7 @@ fn many_groups_together_are_refused_what_one_may_have() {
     let member = bench.joined(first).member;
     let refused = bench.join(of_group("b", 12_000));
     assert_eq!(bench.refused(refused).error, GroupError::Full);
-    // Whoever is in may come back with as much as before.
+    // An existing member may rejoin with the same amount of data.
     let mut again = of_group("a", 12_000);
     again.member = member.clone();
     let ticket = bench.join(again);

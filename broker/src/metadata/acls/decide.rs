@@ -1,4 +1,4 @@
-//! The evaluation of ACLs: the one function that says yes or no.
+//! ACL evaluation: the single function that allows or denies.
 //!
 //! Owns: [`Subject`] and [`Decision`].
 //! Never: looks at whether a resource exists (V3).
@@ -209,7 +209,7 @@ impl Subject {
         roles(&self.names)
     }
 
-    /// Puts together the standing, the entries of the user and the limit of a token.
+    /// Combines the blanket decision, the user's entries and a token's scope.
     fn conclude<'a>(
         &'a self,
         search: impl Fn(&'a [String]) -> Option<Decision<'a>>,
@@ -278,7 +278,7 @@ fn roles(names: &[String]) -> impl Iterator<Item = &str> {
     names.iter().filter_map(|name| name.strip_prefix(ROLE))
 }
 
-/// The entries of these principals that say something about an operation from an address.
+/// The entries of these principals that apply to an operation from an address.
 fn applying<'a>(
     holders: &'a Holders,
     names: &'a [String],

@@ -1,7 +1,8 @@
 //! The rights of the built-in roles.
 //!
 //! Owns: one table.
-//! Never: lets a role other than `admin` give rights, or opens the records of an internal topic by the way.
+//! Never: lets a role other than `admin` give rights, or implicitly grants access to the records of
+//! an internal topic.
 //! Invariants: these rights count as entries that allow, so a deny overrides them.
 //! Source: ADR-0022.
 

@@ -1,4 +1,4 @@
-//! The evaluator against a naive judge, and the cases that others got wrong.
+//! The evaluator against a naive model, and the cases that others got wrong.
 
 use api::access::Operation::{
     All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write,
@@ -115,7 +115,8 @@ fn naive(acls: &[Acl], policy: &Policy, operation: Operation, topic: &str) -> bo
         && (is_allowed || policy.allows_if_none && named.is_empty())
 }
 
-/// The naive judge knows no order and lets a deny win, so this also shows that order never matters and a deny never opens.
+/// The naive model knows no order and lets a deny win, so this also shows that order never matters
+/// and a deny never grants access.
 #[test]
 fn decisions_are_those_of_a_naive_judge_after_any_insertions_and_removals() {
     for seed in 0..400 {

@@ -15,7 +15,7 @@ fn shares(targets: &[BTreeSet<TopicPartition>]) -> Vec<usize> {
     targets.iter().map(BTreeSet::len).collect()
 }
 
-/// What each member is to read, which must be what the plain form says.
+/// Assigns, and checks the result against the reference model.
 fn assign(
     assignor: Assignor,
     topics: &[(TopicId, u32)],
@@ -192,7 +192,7 @@ struct Growing {
 }
 
 impl Growing {
-    /// One more joins; how many get another target, and whether nothing had to be ranked.
+    /// Adds a member. Returns how many targets changed, and whether ranking was skipped.
     fn join(&mut self, topics: &[(TopicId, u32)]) -> (usize, bool) {
         self.ids.push(format!("m{:05}", self.ids.len()));
         self.targets.push(BTreeSet::new());

@@ -1,4 +1,4 @@
-//! Expressions as clients write them, and looks at many names.
+//! Tests of client expressions and of scans over many names.
 
 use api::metadata::TopicKey;
 use model::ids::{PartitionId, TopicId};
@@ -75,7 +75,7 @@ fn what_is_no_expression_is_refused() {
     }
 }
 
-/// So many topics, `t0000` and on.
+/// A number of topics, named `t0000` and on.
 struct Many(usize);
 
 impl Topics for Many {
@@ -118,7 +118,7 @@ impl Group {
         group
     }
 
-    /// One piece, whose work is bounded.
+    /// Runs one bounded step.
     fn look(&mut self, at: Instant, topics: &dyn Topics) -> Look {
         let mut work = Work::default();
         let (patterns, names) = (&mut self.patterns, &mut self.names);

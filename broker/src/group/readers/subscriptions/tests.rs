@@ -1,4 +1,4 @@
-//! What many subscriptions come to, and what it takes to know.
+//! Tests of the results and cost of resolving subscriptions.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -89,7 +89,7 @@ fn any_topic_may_be_read_until_the_first_look_at_expressions_is_complete() {
     assert!(!all.reads("t2"));
 }
 
-/// Expressions, and what their names begin with.
+/// Expressions and their prefixes.
 const PATTERNS: [(&str, &str); 4] = [("", "-"), ("t.*", "t"), ("t1.?", "t1"), ("x|t2.*", "t2")];
 
 #[test]

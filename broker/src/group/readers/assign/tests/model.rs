@@ -1,6 +1,6 @@
-//! The assignors in their plain form, which looks at all members for each topic.
+//! Reference assignors, which scan all members for each topic.
 //!
-//! Owns: what the fast form must come to.
+//! Owns: the results that the fast assignors must match.
 //! Never: runs outside of tests.
 //! Invariants: those of the assignors.
 //! Source: KIP-848 (assignors).
@@ -14,9 +14,9 @@ pub(super) struct Subscriber<'a> {
     pub id: &'a str,
     /// Static instance id.
     pub instance: Option<&'a str>,
-    /// Places of its topics in the list of topics, ascending.
+    /// Indexes of its topics in the list of topics, ascending.
     pub topics: Vec<usize>,
-    /// What it was to read before.
+    /// Its previous target.
     pub target: &'a BTreeSet<TopicPartition>,
 }
 
@@ -61,7 +61,7 @@ pub(super) fn uniform(
     subscribers: &[Subscriber<'_>],
 ) -> Vec<BTreeSet<TopicPartition>> {
     let mut plan = Plan::new(topics, subscribers);
-    // Topics that few can read have the least choice.
+    // Topics with the fewest subscribers go first: they have the least choice.
     let mut order: Vec<usize> = (0..topics.len()).collect();
     order.sort_by_key(|topic| plan.readers[*topic].len());
     for topic in &order {
@@ -87,7 +87,7 @@ struct Plan {
 }
 
 impl Plan {
-    /// What may stay as it was.
+    /// Starts from the previous assignments that are still valid.
     fn new(topics: &[(TopicId, u32)], subscribers: &[Subscriber<'_>]) -> Self {
         let places: BTreeMap<TopicId, usize> = topics.iter().map(|(id, _)| *id).zip(0..).collect();
         let of_topic = |(_, partitions): &(TopicId, u32)| vec![None; *partitions as usize];
@@ -118,7 +118,7 @@ impl Plan {
         readers.map(|reader| (self.loads[reader], reader)).collect()
     }
 
-    /// Gives what nobody reads to those who read least.
+    /// Assigns unowned partitions to the least loaded members.
     fn deal(&mut self, topic: usize) {
         if self.owners[topic].iter().all(Option::is_some) {
             return;
@@ -137,7 +137,7 @@ impl Plan {
         }
     }
 
-    /// Moves partitions from those who read most to those who read least; how many.
+    /// Moves partitions from the most to the least loaded members. Returns the number moved.
     fn even_out(&mut self, topic: usize) -> usize {
         let mut ranks = self.ranks(self.readers[topic].iter().copied());
         let is_even = match (ranks.first(), ranks.last()) {
