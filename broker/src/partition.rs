@@ -1,7 +1,7 @@
-//! One partition as its leader serves it: rules, epoch, and whoever waits on it.
+//! One partition as its leader serves it: rules, epoch, and parked requests.
 //!
-//! Owns: what an append must obey, high watermark and last stable offset, the waiters.
-//! Never: knows topics, groups or the metadata image; the shard hands in what follows from them.
+//! Owns: append rules, high watermark and last stable offset, the waiters.
+//! Never: knows topics, groups or the metadata image; the shard passes in the derived settings.
 //! Invariants: every waiter is answered exactly once; waiters of each kind are bounded by
 //! `limits::WAITERS_PER_PARTITION_MAX`.
 //! Source: ARCHITECTURE.md#produce; docs/design/kafka.md#produce, docs/design/kafka.md#fetch, docs/design/kafka.md#leader-epochs.
@@ -25,11 +25,11 @@ pub use watermark::{Visible, Watermark};
 /// A partition that this shard leads.
 #[derive(Debug)]
 pub struct Partition {
-    /// Which.
+    /// Its topic and index.
     pub tp: TopicPartition,
     /// Its log in the shard's store.
     pub log: LogId,
-    /// What an append must obey.
+    /// The rules for appends.
     pub rules: AppendRules,
     /// Whether `cleanup.policy` has `delete`, so that records may be deleted on request.
     pub is_delete_policy: bool,
@@ -37,28 +37,28 @@ pub struct Partition {
     pub is_internal: bool,
     /// Present generation of leadership.
     pub leader_epoch: LeaderEpoch,
-    /// What readers may see.
+    /// The high watermark.
     pub watermark: Watermark,
-    /// Whoever waits.
+    /// The parked requests.
     pub waiters: Waiters,
-    /// What clients did to it since the process started.
+    /// Its traffic since the process started.
     pub traffic: Traffic,
 }
 
 impl Partition {
-    /// Reads a field of every part of this that an append or a fetch uses.
+    /// Prefetches the parts that an append or a fetch uses, by reading one field of each.
     pub(crate) fn touch(&self) -> u64 {
         self.log.0 ^ self.rules.segment_bytes ^ self.waiters.len() as u64
     }
 
-    /// What readers may see of its log; `None` if the store has it no more.
+    /// The visible offsets of its log; `None` if the log is gone.
     #[must_use]
     pub fn visible(&self, store: &Store) -> Option<Visible> {
         let log = store.bounds(self.log)?;
         Some(self.watermark.visible(&log))
     }
 
-    /// Compares the leader epoch a client believes in with ours.  spec: KIP-320
+    /// Compares a client's leader epoch with ours.  spec: KIP-320
     ///
     /// # Errors
     /// `FencedLeaderEpoch` if the client's is older, `UnknownLeaderEpoch` if it is newer.

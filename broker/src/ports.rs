@@ -1,4 +1,4 @@
-//! What data cores and the control core say to each other.
+//! Messages between the data cores and the control core.
 //!
 //! Owns: the message types and the two ports the shells implement.
 //! Never: blocks.
@@ -13,23 +13,23 @@ use model::ids::{MetaIndex, ShardId};
 
 use crate::metadata::{Change, Image, MetadataCommand, MetadataResult};
 
-/// What a shard wants of the control core.
+/// A shard's request to the control core.
 #[derive(Clone, Debug)]
 pub enum Wish {
-    /// Metadata changed.  Answer: [`CoreMessage::Proposed`].
+    /// Change the metadata.  Answer: [`CoreMessage::Proposed`].
     Change(MetadataCommand),
-    /// To know who votes on metadata.  Answer: [`CoreMessage::Quorum`].
+    /// Describe the metadata quorum.  Answer: [`CoreMessage::Quorum`].
     Quorum,
 }
 
-/// A wish and who has it.
+/// A request and its sender.
 #[derive(Clone, Debug)]
 pub struct Proposal {
-    /// Who asks.
+    /// The sender.
     pub shard: ShardId,
     /// Correlates with the answer; unique per shard.
     pub id: u64,
-    /// What.
+    /// The request.
     pub wish: Wish,
 }
 
@@ -42,7 +42,7 @@ pub enum CoreMessage {
         index: MetaIndex,
         /// The whole new image.
         image: Arc<Image>,
-        /// What changed since the previous delta, in order.
+        /// The changes since the previous delta, in order.
         changes: Arc<Vec<Change>>,
     },
     /// A proposal was committed and applied by every data core, or failed.

@@ -1,9 +1,10 @@
-//! Where the clients of one core are charged.
+//! Quota accounting for the clients of one core.
 //!
-//! Owns: [`Ledger`]: the accounts that this core uses, and what it tells and hears of those that other cores keep.
-//! Never: decides who is charged to what; the metadata does. Waits for another core.
-//! Invariants: every charge reaches the core that keeps its account, once; an account at rest may be forgotten, for a new one
-//! is the same.
+//! Owns: [`Ledger`]: the accounts that this core uses, and their synchronization with the owning
+//! cores.
+//! Never: decides which quota applies; the metadata does. Waits for another core.
+//! Invariants: every charge reaches the core that keeps its account, once; an idle account may be
+//! dropped, because a new one is identical.
 //! Source: ADR-0020, docs/design/security.md#limits; KIP-13, KIP-124, KIP-599, KIP-612.
 
 mod bucket;
@@ -26,16 +27,16 @@ use bucket::Bucket;
 /// Accounts that a core remembers: as many as it has connections. Those of more clients at a time are not limited.
 const ACCOUNTS_MAX: usize = 20_000;
 
-/// How often accounts at rest are looked for while there is no room.
+/// How often idle accounts are swept while the table is full.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
-/// How often a core tells another one what it charged. So much later the others know.
+/// How often a core reports its charges. Other cores lag by this long.
 const REPORT_EVERY: Duration = Duration::from_millis(10);
 
 /// An account without its limit, which may change.
 type Key = (Quota, Holder);
 
-/// What one core charges to its clients.
+/// The accounts of one core's clients.
 #[derive(Debug)]
 pub struct Ledger {
     // Read for every request: zero while there is no quota.
@@ -55,12 +56,12 @@ struct Books {
     keepers: Vec<Keeper>,
 }
 
-/// What another core is to be told.
+/// The charges to report to another core.
 #[derive(Debug, Default)]
 struct Keeper {
-    // Accounts with charges that it does not know.
+    // Accounts with unreported charges.
     untold: Vec<Key>,
-    // Those of the report that is not answered yet.
+    // Accounts in the unanswered report.
     told: Vec<Key>,
     is_asked: bool,
     asked_at: Option<Instant>,
@@ -75,7 +76,7 @@ impl Keeper {
 }
 
 impl Ledger {
-    /// Of the core `me` among `shards`, with these quotas.
+    /// The ledger of the core `me` among `shards`, with these quotas.
     #[must_use]
     pub fn new(me: ShardId, shards: u16, table: QuotaTable) -> Self {
         let books = Books {
@@ -95,7 +96,7 @@ impl Ledger {
         ledger
     }
 
-    /// Goes on with these quotas; who owes something goes on owing it.
+    /// Switches to these quotas. Existing debts remain.
     pub fn replace(&self, table: QuotaTable) {
         let mut books = self.books.borrow_mut();
         books.last_edition += 1;
@@ -107,12 +108,12 @@ impl Ledger {
         books.table = table;
     }
 
-    /// What another core is to be told now.
+    /// The next report that is due.
     pub fn poll_report(&self, now: Instant) -> Option<QuotaCommand> {
         self.books.borrow_mut().poll_report(now)
     }
 
-    /// When [`Self::poll_report`] has something next.
+    /// When the next report is due.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         if self.edition.get() == 0 {
@@ -122,7 +123,7 @@ impl Ledger {
         books.keepers.iter().filter_map(Keeper::report_due).min()
     }
 
-    /// Takes what another core charged to accounts kept here; what is left in each.
+    /// Applies another core's charges to accounts owned here, and returns their balances.
     pub fn keep(&self, now: Instant, charges: &[(Account, f64)]) -> Vec<f64> {
         let mut books = self.books.borrow_mut();
         let each = charges.iter();
@@ -130,7 +131,7 @@ impl Ledger {
             .collect()
     }
 
-    /// Takes the answer to a report: what is left by the book of the core `keeper`.
+    /// Applies the balances with which the core `keeper` answered a report.
     pub fn learn(&self, now: Instant, keeper: ShardId, left: &[f64]) {
         self.books.borrow_mut().learn(now, keeper, left);
     }
@@ -185,7 +186,7 @@ impl Ledger {
 }
 
 impl Books {
-    /// Charges an account; what it is afterwards.
+    /// Charges an account and returns its new state.
     fn charge(&mut self, now: Instant, account: &Account, amount: f64) -> Bucket {
         let key = (account.quota, account.holder.clone());
         let fresh = Bucket::full(account, now);
@@ -212,7 +213,7 @@ impl Books {
         self.accounts.len() < ACCOUNTS_MAX
     }
 
-    /// Remembers that the keeper of an account does not know of a charge.
+    /// Marks a charge as not yet reported to the account's owner.
     fn note(&mut self, account: &Account, amount: f64) {
         let keeper = keeper_of(account, self.keepers.len());
         if amount <= 0.0 || keeper == usize::from(self.me.get()) {
@@ -266,7 +267,7 @@ impl Books {
     }
 }
 
-/// The core that keeps an account: the same by every core's reckoning.
+/// The core that owns an account. Every core computes the same result.
 fn keeper_of(account: &Account, shards: usize) -> usize {
     let mut hash = Fnv::default();
     match &account.holder {
@@ -283,7 +284,7 @@ fn keeper_of(account: &Account, shards: usize) -> usize {
     usize::try_from(hash.0 % shards).unwrap_or(0)
 }
 
-/// Fowler, Noll and Vo's hash, 1a: short names are spread well enough.
+/// FNV-1a: short names are spread well enough.
 struct Fnv(u64);
 
 impl Default for Fnv {

@@ -1,7 +1,7 @@
 //! Which core carries out a command.
 //!
 //! Owns: the mapping from [`Command::route`] to a shard, by the newest image its core was given.
-//! Never: answers a command; what nobody owns goes to the local shard, which answers the error.
+//! Never: answers a command; one without an owner goes to the local shard, which answers the error.
 //! Invariants: the same image gives the same owner on every core.
 //! Source: ARCHITECTURE.md#produce, docs/design/kafka.md#classic-groups (groups).
 

@@ -1,9 +1,11 @@
-//! The guard: it judges every command on the core of its connection, before the command leaves for its owner.
+//! The guard: it authorizes every command on the core of its connection, before the command leaves
+//! for its owner.
 //!
-//! Owns: [`Guard`]: who each connection is, the replies that must be reviewed, the changes that wait for the audit log.
+//! Owns: [`Guard`]: each connection's identity, the replies that must be reviewed, the changes that
+//! wait for the audit log.
 //! Never: exists on a broker without logins, which therefore pays one comparison per command.
-//! Invariants: V1 no command of an unknown connection passes; V2 nobody else decides; V3 a refusal does not tell whether a
-//! name exists; V8 a command without a rule does not compile.
+//! Invariants: V1 no command of an unknown connection passes; V2 no other module decides; V3 a
+//! refusal does not tell whether a name exists; V8 a command without a rule does not compile.
 //! Source: ADR-0022, ADR-0023; docs/rights.md#what-each-api-needs has the table of APIs.
 
 mod admission;
@@ -110,7 +112,8 @@ impl Guard {
         self.state.borrow_mut().clears(origin, command)
     }
 
-    /// Looks at a reply on its way home: hides what the caller may not see, and judges a long poll again.
+    /// Reviews a returning reply: hides elements that the caller may not see, and reauthorizes a
+    /// long poll.
     #[inline]
     pub fn review(&self, now: Now, origin: Origin, reply: &mut Reply) {
         if !matches!(reply, Reply::Partition(PartitionReply::Appended(_))) {
@@ -123,7 +126,7 @@ impl Guard {
         self.change(|state| state.outbox.note(now, event));
     }
 
-    /// Judges a command. A thread beside the cores names its principal; a connection has its passport.
+    /// Authorizes a command. A guest names its principal; a connection has its passport.
     pub(crate) fn admit(
         &self,
         now: Now,
@@ -146,7 +149,7 @@ impl Guard {
         self.change(|state| state.replace_image(image, changes));
     }
 
-    /// Lets the shard count what users hold.
+    /// Lets the shard update the users' usage.
     pub(crate) fn count<T>(&self, count: impl FnOnce(&mut Census) -> T) -> T {
         self.change(|state| count(&mut state.census))
     }
@@ -170,7 +173,7 @@ impl Guard {
         self.change(|state| state.handle_appended(now, result))
     }
 
-    /// When the guard has something for the audit log or for other cores.
+    /// When the next audit entries or usage reports are due.
     #[inline]
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         self.due.get()

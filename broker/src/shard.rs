@@ -59,7 +59,7 @@ use proposals::Proposals;
 use stop::Phase;
 use transactions::Errands;
 
-/// What a shard is told at birth.
+/// Settings of a shard.
 #[derive(Clone, Debug)]
 pub struct ShardConfig {
     /// This shard.
@@ -70,7 +70,7 @@ pub struct ShardConfig {
     pub broker: Arc<BrokerConfig>,
     /// Seed of all randomness (topic ids, member ids, producer jitter).
     pub seed: u64,
-    /// Seed of what nobody may guess.
+    /// Seed for secrets.
     pub secret: [u8; 32],
 }
 
@@ -86,16 +86,16 @@ pub enum Input {
     },
     /// An I/O of this shard's store ended.
     Io {
-        /// Which.
+        /// Its id.
         id: IoId,
-        /// How.
+        /// Its outcome.
         outcome: IoOutcome,
     },
     /// The control core speaks.
     Control(CoreMessage),
-    /// What the shard asked with [`Output::Ask`] is answered.
+    /// The reply to an [`Output::Ask`].
     Answered {
-        /// Which.
+        /// Its ticket.
         ticket: Ticket,
         /// The answer.
         reply: Reply,
@@ -106,7 +106,7 @@ pub enum Input {
     RoundEnd,
 }
 
-/// One thing to carry out.
+/// An action for the shell.
 #[derive(Debug)]
 pub enum Output {
     /// Send a reply home.
@@ -116,11 +116,12 @@ pub enum Output {
         /// The reply.
         reply: Reply,
     },
-    /// Have a command carried out without judging it. The shard's own answers come back as [`Input::Answered`].
+    /// Run a command without authorizing it. The shard's own answers come back as
+    /// [`Input::Answered`].
     Ask {
-        /// The shard itself, or a client whose command the guard has judged and held.
+        /// The shard itself, or a client whose command the guard has authorized and held.
         origin: Origin,
-        /// What is asked; in a box, for this is the rarest and largest output.
+        /// The command, boxed because this is the rarest and largest output.
         command: Box<Command>,
     },
     /// Carry out an I/O.
@@ -135,14 +136,14 @@ pub enum Output {
     Stopped,
 }
 
-/// What a timer of the shard is for.
+/// The purpose of a shard timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Due {
     /// A parked fetch.
     Fetch(LogId, Origin),
     /// A metadata change is not committed yet.
     Proposal(u64),
-    /// Somebody waits for a producer id.
+    /// A client waits for a producer id.
     ProducerId(Origin),
     /// Stored bytes are added up.
     Weighing,
@@ -235,7 +236,7 @@ impl Shard {
     /// Feeds one event; runs to completion.
     ///
     /// # Errors
-    /// A write or flush that failed or does not come back (A10): the process must end.
+    /// A write or flush that failed or timed out (A10): the process must end.
     pub fn handle(&mut self, now: Now, input: Input) -> Result<(), Fatal> {
         match input {
             Input::Command { origin, command } => self.handle_command(now, origin, command),
@@ -289,14 +290,14 @@ impl Shard {
         self.directory.strays().collect()
     }
 
-    /// Puts where this shard and what it is made of count among the cells of its core.
+    /// Registers the metrics of this shard and its components with those of its core.
     pub fn show_meters(&self, core: &mut CoreMeters) {
         core.shard = Arc::clone(&self.meters);
         core.store = self.store.meters();
         core.groups = self.groups.guest().meters();
     }
 
-    /// The metadata this shard acts by.
+    /// The shard's current metadata.
     #[must_use]
     pub fn image(&self) -> &Arc<Image> {
         &self.image
@@ -376,7 +377,7 @@ impl Shard {
         self.store.handle_timeout(now)
     }
 
-    /// Draws the consequences of an input until there are none, then does a bounded part of deferred work.
+    /// Processes all effects of an input, then does a bounded amount of deferred work.
     fn settle(&mut self, now: Now) {
         self.react(now);
         if self.has_left_over() {

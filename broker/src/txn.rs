@@ -32,19 +32,20 @@ pub use config::TransactionConfig;
 pub use ending::{Marked, Marking};
 pub use requests::Asked;
 
-/// Tells the writes of transactions from those of a shard's other guests.
+/// Distinguishes the writes of transactions from those of a shard's other guests.
 const WRITE_SERIES: u8 = 1;
 
 /// Every transactional id whose partition this core owns.
 #[derive(Debug)]
 pub struct Transactions {
     config: TransactionConfig,
-    /// What was read so far of partitions that load.
+    /// The replayed state of loading partitions.
     loading: BTreeMap<TopicPartition, BTreeMap<String, state::Stored>>,
     known: BTreeMap<String, Transaction>,
-    /// What the known ids count against their bound.
+    /// The slots that the known ids occupy.
     slots: usize,
-    /// Slots that evictions free and that no new id has taken. Their tombstones may still be on their way.
+    /// Slots that evictions free and that no new id has taken. Their tombstones may still be in
+    /// flight.
     freed: usize,
     desk: Desk<Then, TimerKey>,
     /// Markers that are wanted and not asked for yet.
@@ -78,7 +79,7 @@ impl Transactions {
         self.markings.pop_front()
     }
 
-    /// Whether this command may need a producer id that nobody had.
+    /// Whether this command may need a new producer id.
     #[must_use]
     pub fn wants_producer_id(&self, command: &TransactionCommand) -> bool {
         let known = self.known.get(command.id());
@@ -128,7 +129,7 @@ impl Guest for Transactions {
         }
     }
 
-    /// What was decided before a stop is carried out now.
+    /// Completes the transactions that were decided before the stop.
     fn finish_load(&mut self, now: Now, partition: TopicPartition, _topics: &dyn Topics) {
         for (id, stored) in self.loading.remove(&partition).unwrap_or_default() {
             let mut transaction = Transaction::new(id.clone(), partition, stored);
@@ -206,5 +207,5 @@ impl From<Unserved> for TransactionError {
     }
 }
 
-/// A producer id that nobody had before, where one is needed.
+/// A new producer id, where one is needed.
 type Fresh = Option<ProducerId>;

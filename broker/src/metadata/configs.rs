@@ -21,10 +21,10 @@ use api::metadata::ConfigType;
 
 use check::Check;
 
-/// What a key does in this broker.
+/// The effect of a key in this broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// The broker acts by it.
+    /// The broker applies it.
     Applied,
     /// Accepted, checked, kept and returned, without effect here; the documentation says so.
     Stored,
@@ -63,7 +63,7 @@ pub struct KeyDef {
     pub check: Check,
     /// One sentence or two.
     pub documentation: &'static str,
-    /// What it does here.
+    /// Its effect in this broker.
     pub effect: Effect,
     /// When it may be changed (always, for topic keys).
     pub mutability: Mutability,

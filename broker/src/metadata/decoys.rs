@@ -1,6 +1,6 @@
-//! What unknown names are challenged with.
+//! Decoy challenges for unknown user names.
 //!
-//! Owns: the secret behind their salts, and a count of what real challenges look like.
+//! Owns: the secret behind their salts, and a count of the shapes of real challenges.
 //! Never: changes the secret: salts that changed while those of real users stayed would give the real ones away.
 //! Invariants: a name gets the same decoy on every core and after every start.
 //! Source: docs/design/security.md#authentication.
@@ -40,7 +40,8 @@ impl std::fmt::Debug for Decoys {
 impl Image {
     pub(super) fn learn_verifier(&mut self, hash: Hash, verifier: &Verifier) {
         let Decoys { secret, shapes } = &mut self.decoys;
-        // Without the random incarnation a stranger could test guesses of that password against a decoy, offline.
+        // Without the random incarnation an attacker could test guesses of that password against a
+        // decoy, offline.
         let incarnation = self
             .brokers
             .values()

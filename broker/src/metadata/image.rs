@@ -19,8 +19,8 @@ use super::acls::AclTable;
 use super::owners::Owners;
 use super::{QuotaTable, TopicState, User, names};
 
-/// Ids of deleted topics that are remembered; the oldest is forgotten first. A forgotten id is "never
-/// known", so its stray data is kept rather than removed: the safe side.
+/// Ids of deleted topics that are remembered; the oldest is forgotten first. A forgotten id is
+/// "never known", so its orphaned data is kept rather than removed: the safe side.
 pub const TOMBSTONES_MAX: usize = 100_000;
 
 /// One registered broker.
@@ -37,7 +37,7 @@ pub struct BrokerState {
 /// Config values by key.
 pub type ConfigMap = BTreeMap<String, String>;
 
-/// What a resource has set that was never configured.
+/// The empty configs of an unconfigured resource.
 pub(super) static NOTHING: ConfigMap = ConfigMap::new();
 
 /// Immutable metadata; a change makes a new one that shares most of the old.
@@ -177,7 +177,7 @@ impl Image {
         self.broker_configs.get(&broker)
     }
 
-    /// What is set for a group, whether the group exists or not.
+    /// The configs of a group, whether the group exists or not.
     #[must_use]
     pub fn group_configs(&self, group: &str) -> &ConfigMap {
         self.group_configs.get(group).unwrap_or(&NOTHING)
@@ -189,7 +189,7 @@ impl Image {
         self.group_configs(group).get(key).map(String::as_str)
     }
 
-    /// What a subscription to the metrics of clients says, if it exists.
+    /// The configs of a client metrics subscription, if it exists.
     #[must_use]
     pub fn client_metrics(&self, name: &str) -> Option<&ConfigMap> {
         self.client_metrics.get(name)
@@ -201,7 +201,7 @@ impl Image {
         self.client_metrics.size()
     }
 
-    /// Groups and subscriptions for which something is set.
+    /// Groups and subscriptions that have configs.
     pub fn configured(&self) -> impl Iterator<Item = ConfigResource> {
         let groups = self.group_configs.keys().cloned();
         let subscriptions = self.client_metrics.keys().cloned();
@@ -227,13 +227,14 @@ impl Image {
         &self.quotas
     }
 
-    /// Whether this topic id was deleted (as opposed to never known): only then may stray data be removed.
+    /// Whether this topic id was deleted (as opposed to never known): only then may orphaned data
+    /// be removed.
     #[must_use]
     pub fn is_deleted(&self, id: TopicId) -> bool {
         self.tombstones.contains_key(&id)
     }
 
-    /// Puts a topic in, or replaces its state (same id and name).
+    /// Inserts a topic, or replaces its state (same id and name).
     pub(super) fn put_topic(&mut self, topic: TopicState) {
         if let Some(old) = self.by_id.get(&topic.id) {
             assert!(old.name == topic.name, "a topic changed its name");
@@ -249,7 +250,7 @@ impl Image {
         debug_assert_eq!(self.by_id.size(), self.by_name.size());
     }
 
-    /// Takes a topic out and remembers its id as deleted at `index`.
+    /// Removes a topic and remembers its id as deleted at `index`.
     pub(super) fn remove_topic(&mut self, topic: &TopicState, index: MetaIndex) {
         assert!(self.by_id.remove_mut(&topic.id), "removed topic was there");
         assert!(

@@ -1,8 +1,10 @@
 //! The topics that coordinators write.
 //!
 //! Owns: their partitions and configs when they are made.
-//! Never: makes them: offsets at the first start, transactions when somebody looks for their coordinator.
-//! Invariants: durability is named, so that a broker-wide default of memory does not reach what coordinators write.
+//! Never: creates them. The offsets topic is created at the first start, the transactions topic at
+//! the first coordinator lookup.
+//! Invariants: durability is explicit, so that a broker-wide default of memory does not reach these
+//! topics.
 //! Source: docs/design/kafka.md#internal-topics; docs/design/interface.md#conventions.
 
 use api::audit::AUDIT_TOPIC;

@@ -7,14 +7,14 @@
 
 use model::ids::{BrokerId, TopicId};
 
-/// Which partitions are to be placed, and how widely.
+/// The partitions to place, and their replication factor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Spread {
     /// Spreads topics over different first brokers.
     pub topic: TopicId,
     /// Index of the first partition to place.
     pub first: u32,
-    /// How many.
+    /// The number of partitions.
     pub count: u32,
     /// Replicas of each.
     pub replicas: u16,

@@ -1,4 +1,4 @@
-//! Checking what clients ask for and turning it into commands.
+//! Validates client requests and turns them into commands.
 //!
 //! Owns: every rule that a metadata request must satisfy before it is proposed; defaults and placement.
 //! Never: changes an image.
@@ -111,8 +111,8 @@ pub fn plan_create_all(
         .collect()
 }
 
-/// What may still be created. A request counts as a whole, before anything of it is laid out: otherwise one of
-/// many large topics would take as much memory as it pleases.
+/// The remaining creation budget. It covers the whole request and is checked before placement, so
+/// that a request with many large topics cannot exhaust memory.
 struct Room {
     topics: usize,
     partitions: u64,
@@ -143,7 +143,7 @@ impl Room {
     }
 }
 
-/// What a created topic looks like; with validate-only pass a spec with [`TopicId::NONE`].
+/// Describes a created topic; with validate-only pass a spec with [`TopicId::NONE`].
 #[must_use]
 pub fn describe_created(image: &Image, config: &BrokerConfig, spec: &TopicSpec) -> CreatedTopic {
     let overrides: ConfigMap = spec.configs.iter().cloned().collect();
@@ -374,7 +374,7 @@ fn checked_configs(
     Ok(checked.into_iter().collect())
 }
 
-/// A topic that is asked for by name to be deleted: an illegal name is simply unknown.
+/// The error for deleting a missing topic. An illegal name counts as unknown.
 fn unknown(key: &TopicKey) -> MetadataError {
     match key {
         TopicKey::Name(_) => MetadataError::UnknownTopic,

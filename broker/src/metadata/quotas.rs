@@ -1,7 +1,7 @@
-//! Quotas in the metadata: which there are, and which of them applies to a client.
+//! Stored quotas, and the choice of the one that applies to a client.
 //!
-//! Owns: [`QuotaTable`], a part of the image; what may be set; the order of precedence.
-//! Never: charges anybody; `quota` does.
+//! Owns: [`QuotaTable`], a part of the image; validation; the order of precedence.
+//! Never: charges a client; `quota` does.
 //! Invariants: an entity in the table has a quota at least; of each quota the first that matches applies, in Kafka's eight steps.
 //! Source: KIP-13, KIP-55, KIP-257, KIP-546, KIP-612; docs/design/security.md#limits.
 
@@ -30,7 +30,7 @@ pub struct QuotaSetting {
     pub values: Vec<(Quota, Option<Rate>)>,
 }
 
-/// Quotas of clients by whom they are for.
+/// Client quotas by entity.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QuotaTable {
     entities: RedBlackTreeMapSync<QuotaEntity, BTreeMap<Quota, Rate>>,
@@ -41,13 +41,13 @@ pub struct QuotaTable {
 }
 
 impl QuotaTable {
-    /// Whether nobody has a quota.
+    /// Whether no quota is set.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.entities.is_empty()
     }
 
-    /// Whether anybody's time is limited.
+    /// Whether any request-time quota is set.
     #[must_use]
     pub fn limits_work(&self) -> bool {
         self.working > 0
@@ -79,7 +79,7 @@ impl QuotaTable {
         self.entities.get(entity)
     }
 
-    /// Every entity as a setting that makes it what it is, in order.
+    /// The settings that rebuild every entity, in order.
     pub fn settings(&self) -> impl Iterator<Item = QuotaSetting> {
         self.entities.iter().map(|(entity, values)| QuotaSetting {
             entity: entity.clone(),
@@ -108,7 +108,7 @@ impl QuotaTable {
     /// Sets and removes quotas of one entity; whether that changes anything.
     ///
     /// # Errors
-    /// There are as many entities as there may be.
+    /// The entity limit is reached.
     pub fn set(&mut self, setting: &QuotaSetting) -> Result<bool, MetadataError> {
         let old = self.entities.get(&setting.entity);
         let mut values = old.cloned().unwrap_or_default();
@@ -139,7 +139,7 @@ impl QuotaTable {
         Ok(true)
     }
 
-    /// What a client is charged to.
+    /// The accounts that a client is charged to.
     #[must_use]
     pub fn accounts(&self, payer: Payer<'_>) -> Accounts {
         let mut accounts = Accounts::default();
@@ -171,7 +171,7 @@ impl QuotaTable {
         accounts
     }
 
-    /// What new connections from an address are charged to.
+    /// The account for new connections from an address.
     #[must_use]
     pub fn account_of(&self, address: IpAddr) -> Option<Account> {
         let rate_of = |whom| {
@@ -188,7 +188,8 @@ impl QuotaTable {
     }
 }
 
-/// Whose quotas may apply to a client, the first that has one first, and who shares it then.
+/// The entities that may apply to a client, in order of precedence, each with the holder that
+/// shares it.
 ///
 /// Without a client id only those of users apply, as in Kafka.
 fn precedence(payer: Payer<'_>) -> Vec<(QuotaEntity, Holder)> {
@@ -220,7 +221,7 @@ fn precedence(payer: Payer<'_>) -> Vec<(QuotaEntity, Holder)> {
     steps.into_iter().flatten().collect()
 }
 
-/// Checks every change of a request; each gives what to propose or why not.
+/// Checks every change of a request; each gives a proposal or an error.
 #[must_use]
 pub fn plan_quotas(changes: &[QuotaChange]) -> Vec<Result<QuotaSetting, MetadataError>> {
     changes
@@ -235,7 +236,7 @@ pub fn plan_quotas(changes: &[QuotaChange]) -> Vec<Result<QuotaSetting, Metadata
                 checked_value(&entity, name, *value)
             });
             let values = values.collect::<Result<Vec<_>, _>>()?;
-            // What is not there need not be removed, whatever its name is.
+            // Removing an absent quota is a no-op, even if its name is unknown.
             let values = values.into_iter().flatten().collect();
             Ok(QuotaSetting { entity, values })
         })

@@ -1,4 +1,4 @@
-//! The typed settings of one topic, as a shard acts by them.
+//! The typed settings of one topic.
 //!
 //! Owns: turning config text into numbers.
 //! Never: fails: values were checked when they were set, and a value that does not parse gives the default.
@@ -30,7 +30,7 @@ pub enum TimestampType {
     LogAppendTime,
 }
 
-/// What a shard must know of a topic's configs.
+/// The topic configs that a shard needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicSettings {
     /// `max.message.bytes`: largest batch.
@@ -49,7 +49,7 @@ pub struct TopicSettings {
     pub min_insync_replicas: u32,
     /// `compression.type` and its level; `None` for `producer`.
     pub packing: Option<Packing>,
-    /// What the store must know.
+    /// The settings for the store.
     pub log: LogConfig,
 }
 

@@ -1,6 +1,6 @@
 //! Which metrics a client is asked for.
 //!
-//! Owns: matching a client with the subscriptions of the image, and the number that stands for what they say together.
+//! Owns: matching a client with the subscriptions of the image, and the id of their combined plan.
 //! Never: keeps anything of a client; its connection does.
 //! Invariants: the same subscriptions and client give the same answer on every broker and after every start.
 //! Source: KIP-714.
@@ -22,7 +22,7 @@ const ALL: &str = "*";
 /// Bytes that a pattern may take when it is compiled.
 const PATTERN_BYTES_MAX: usize = 64 * 1024;
 
-/// What a pattern is compared with.
+/// The client property that a pattern matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Property {
     /// `client_instance_id`.
@@ -46,7 +46,7 @@ pub struct Condition {
     pattern: Regex,
 }
 
-/// The conditions in a value of `match`; `None` if one has no meaning.
+/// The conditions in a value of `match`; `None` if one is invalid.
 #[must_use]
 pub fn conditions(value: &str) -> Option<Vec<Condition>> {
     elements(value).map(condition).collect()
@@ -75,7 +75,8 @@ fn condition(element: &str) -> Option<Condition> {
     Some(Condition { property, pattern })
 }
 
-/// What the subscriptions that are for this client say together; `fresh` is its instance id if it has none.
+/// The combined plan of all subscriptions that match this client; `fresh` is its instance id if it
+/// has none.
 #[must_use]
 pub fn plan(image: &Image, client: &TelemetryClient, fresh: [u8; 16]) -> TelemetryPlan {
     let instance = client.instance.unwrap_or(fresh);

@@ -21,9 +21,9 @@ pub const TOKEN_ROLES_MAX: usize = 32;
 /// One access token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Token {
-    /// What its user may see.
+    /// The fields that its user may see.
     pub view: TokenView,
-    /// What checks its text, as for a password.
+    /// The verifiers of its text, as for a password.
     pub verifiers: User,
 }
 

@@ -1,7 +1,7 @@
-//! Users and what they log in with.
+//! Users and their credentials.
 //!
 //! Owns: [`User`], and how one changes.
-//! Never: keeps a password, or what could be used as one.
+//! Never: stores a password or a password equivalent.
 //! Invariants: a user has a credential for at least one mechanism.
 //! Source: docs/design/security.md#structure, docs/design/security.md#authentication.
 
@@ -15,7 +15,8 @@ use super::Image;
 pub const USERS_MAX: usize = 100_000;
 /// Bytes of a name at most.
 pub const USER_BYTES_MAX: usize = 255;
-/// Bytes of a salt, and of a salted password. Kafka takes short ones as well, with which nobody can log in.
+/// Bytes of a salt, and of a salted password. Kafka also accepts short ones, which no login can
+/// match.
 pub(super) const SECRET_BYTES_MAX: usize = 255;
 
 /// One user.
@@ -34,7 +35,7 @@ impl User {
         hashes.filter_map(|hash| Some((hash, self.verifier(hash)?)))
     }
 
-    /// What checks a proof with this hash.
+    /// The verifier for this hash.
     #[must_use]
     pub const fn verifier(&self, hash: Hash) -> Option<&Verifier> {
         match hash {
@@ -47,9 +48,9 @@ impl User {
 /// Sets or removes one verifier of a user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserChange {
-    /// Who.
+    /// The user.
     pub user: String,
-    /// Which one.
+    /// The verifier's hash.
     pub hash: Hash,
     /// `None` removes it.
     pub verifier: Option<Verifier>,
@@ -65,7 +66,7 @@ pub const fn hash_of(mechanism: Mechanism) -> Option<Hash> {
     }
 }
 
-/// Turns what an administrator asks for into a change.
+/// Turns an administrator's request into a change.
 ///
 /// # Errors
 /// The credential would be easy to guess, or there is nothing to remove.

@@ -1,4 +1,4 @@
-//! What a batch must obey before it may enter a log.
+//! Validation of a batch before it is appended.
 //!
 //! Owns: size, timestamp, key and well-formedness rules, in Kafka's order.
 //! Never: appends; asks about producers (the store does).
@@ -14,7 +14,7 @@ use model::batch::{
 use model::limits::REPACKED_BYTES_MAX;
 use model::time::Timestamp;
 
-/// Which timestamps a topic takes.
+/// Which timestamps a topic accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimeRule {
     /// `message.timestamp.type=CreateTime`: the producer's, within these distances from now, ms.
@@ -37,7 +37,7 @@ pub enum Depth {
     All,
 }
 
-/// What an append to one partition must obey.
+/// The rules for appends to one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AppendRules {
     /// `max.message.bytes`.
@@ -50,29 +50,29 @@ pub struct AppendRules {
     pub keys: KeyRule,
     /// How deep batches are checked.
     pub depth: Depth,
-    /// How records are packed whatever their producers do (`compression.type`); `None` leaves them as they come.
+    /// The topic's `compression.type`; `None` keeps the producer's codec.
     pub packing: Option<Packing>,
 }
 
-/// A batch from a client and how far it may be looked into.
+/// A client's batch and the limits for inspecting it.
 #[derive(Clone, Copy, Debug)]
 pub struct Examined<'a> {
     /// The bytes.
     pub batch: &'a [u8],
-    /// What its header says.
+    /// Its parsed header.
     pub info: &'a BatchInfo,
     /// Bytes its records may decompress to.
     pub bytes_max: usize,
-    /// How closely compressed records are looked at where no rule demands it.
+    /// Validation of compressed records if no rule requires it.
     pub scrutiny: Scrutiny,
 }
 
-/// What is known of an acceptable batch.
+/// The result of validating a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Judged {
     /// Largest timestamp of its records, ms; -1 if none has one.
     pub latest: i64,
-    /// Whether its header said so.
+    /// Whether the header was correct.
     pub header: HeaderFound,
 }
 
@@ -84,7 +84,8 @@ struct TimeSpan {
 }
 
 impl TimeSpan {
-    /// What the header claims. Some producers leave its largest timestamp out, but never its first.
+    /// The span that the header claims. Some producers leave its largest timestamp out, but never
+    /// its first.
     fn claimed(info: &BatchInfo) -> Self {
         Self {
             earliest: info.base_timestamp,
@@ -93,7 +94,8 @@ impl TimeSpan {
     }
 }
 
-/// Timestamps that a topic takes now, ms. -1 means "no timestamp" and is legal (docs/design/kafka.md#timestamps).
+/// Timestamps that a topic accepts now, ms. -1 means "no timestamp" and is legal
+/// (docs/design/kafka.md#timestamps).
 #[derive(Clone, Copy)]
 struct TimeRange {
     first: i64,
@@ -113,7 +115,7 @@ impl TimeRange {
 }
 
 impl AppendRules {
-    /// Judges one batch from a client.
+    /// Validates one batch from a client.
     ///
     /// # Errors
     /// The first rule that is broken, in the order of docs/design/kafka.md#validation.
@@ -139,7 +141,7 @@ impl AppendRules {
             if found.is_none()
                 && let Some(timestamp) = range.outside(claimed)
             {
-                // The header may be what is wrong: it alone refuses nothing.
+                // The header itself may be wrong, so it never causes a refusal on its own.
                 found = Some(self.walk_late(examined, timestamp)?);
             }
             check_time(examined, found.unwrap_or(claimed), range)?;
@@ -169,7 +171,7 @@ impl AppendRules {
         Ok(())
     }
 
-    /// The batch as the topic wants it packed; `None` if it is so already, or too large to be packed again.
+    /// Recompresses the batch with the topic's codec; `None` if it already matches or is too large.
     ///
     /// # Errors
     /// Its records cannot be read, or are too large in the new form.
@@ -192,7 +194,7 @@ impl AppendRules {
         Ok(Some((batch, info)))
     }
 
-    /// What the records say, if they are looked at.
+    /// Inspects the records, if required.
     fn look(&self, examined: Examined<'_>) -> Result<Option<TimeSpan>, AppendError> {
         let is_demanded = examined.info.compression == Compression::None
             || self.depth == Depth::All
@@ -207,7 +209,7 @@ impl AppendRules {
             bytes_max,
             ..examined
         }) {
-            // Nothing demands it: other clients of the core need not wait for it.
+            // The inspection is optional, so it must not delay the core's other clients.
             Err(AppendError::Batch(BatchError::Oversized)) => Ok(None),
             looked => looked.map(Some),
         }
@@ -231,7 +233,7 @@ impl AppendRules {
             latest: found.max_timestamp,
         })
     }
-    /// As [`Self::walk`], for a batch whose header claims a time that the topic does not take.
+    /// As [`Self::walk`], for a batch whose header claims a time that the topic does not accept.
     fn walk_late(&self, examined: Examined<'_>, timestamp: i64) -> Result<TimeSpan, AppendError> {
         self.walk(examined).map_err(|error| match error {
             AppendError::Batch(BatchError::Oversized) => AppendError::InvalidTimestamp {
@@ -251,7 +253,7 @@ fn check_time(examined: Examined<'_>, span: TimeSpan, range: TimeRange) -> Resul
     Err(AppendError::InvalidTimestamp { timestamp, records })
 }
 
-/// Indexes of the records whose timestamps the topic does not take.
+/// Indexes of the records whose timestamps the topic does not accept.
 fn records_outside(examined: Examined<'_>, range: TimeRange) -> Result<Vec<u32>, AppendError> {
     let Examined {
         batch,

@@ -1,8 +1,8 @@
-//! What a reader may see.
+//! Reads from a partition.
 //!
 //! Owns: fencing, divergence and range of a fetch.
-//! Never: parks; says what the fetch would have to wait for.
-//! Invariants: nothing leaves that the watermark does not show.
+//! Never: parks; it only reports what the fetch must wait for.
+//! Invariants: no record beyond the watermark is returned.
 //! Source: docs/design/kafka.md#indexes (read rules), docs/design/kafka.md#fetch, docs/design/kafka.md#leader-epochs; KIP-320.
 
 use api::error::{PartitionError, ReadError};
@@ -17,7 +17,7 @@ use storage::{ReadOutcome, Store};
 
 use super::{FetchNeed, Partition, Visible};
 
-/// How far one try of a fetch got.
+/// The result of one fetch attempt.
 #[derive(Debug)]
 pub enum FetchStep {
     /// Answer it.
@@ -73,7 +73,7 @@ pub fn empty(bounds: &Visible) -> Fetched {
     }
 }
 
-/// Aborted transactions with records among these, which were read from an offset on.
+/// The aborted transactions that overlap the records read from an offset.
 fn aborted(
     partition: &Partition,
     store: &Store,
@@ -113,7 +113,8 @@ fn check(partition: &Partition, store: &Store, fetch: &Fetch) -> Result<Readable
         log_start: bounds.log_start,
         log_end: bounds.log_end,
     };
-    // Divergence comes before range: a reader ahead of a shorter log must be told where to cut.
+    // Divergence comes before range: a reader ahead of a shorter log must be told where to
+    // truncate.
     if let Some(epoch) = fetch.last_fetched_epoch {
         let (known, end) = store
             .epoch_end(partition.log, epoch)

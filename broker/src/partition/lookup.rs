@@ -30,12 +30,12 @@ pub const fn is_search(query: OffsetQuery) -> bool {
     }
 }
 
-/// How far a lookup is.
+/// The result of one lookup attempt.
 #[derive(Debug)]
 pub enum LookupStep {
     /// Answered.
     Done(Result<ListedOffset, ReadError>),
-    /// The device is read.
+    /// It waits for a disk read.
     Wait,
     /// It used up its turn.
     Again,
@@ -95,7 +95,7 @@ pub fn epoch_end(
     Ok(store.epoch_end(partition.log, query.epoch))
 }
 
-/// Up to where records are to be deleted.
+/// The offset below which records are deleted.
 ///
 /// # Errors
 /// `Policy` without the delete policy; `OutOfRange` above the high watermark.

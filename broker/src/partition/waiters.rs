@@ -17,7 +17,7 @@ use model::offset::Offset;
 
 use crate::deadlines::TimerId;
 
-/// Who is told that an append is durable.
+/// The recipient of an append's acknowledgement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppendTarget {
     /// A client.
@@ -28,16 +28,16 @@ pub enum AppendTarget {
         base_offset: Offset,
         /// Time the broker stamped, ms.
         log_append_time: Option<i64>,
-        /// What a look at its records said of its header.
+        /// The result of validating its header.
         header: HeaderFound,
     },
     /// The coordinator of a transaction, for its marker.
     Marker {
         /// Where the reply goes.
         origin: Origin,
-        /// Whose transaction ended.
+        /// The producer whose transaction ended.
         producer: ProducerId,
-        /// How.
+        /// Commit or abort.
         outcome: Outcome,
     },
     /// The shard itself, by the number it gave.
@@ -49,11 +49,11 @@ pub enum AppendTarget {
 pub struct AppendWaiter {
     /// Last offset of the batch.
     pub last_offset: Offset,
-    /// Who waits.
+    /// The recipient.
     pub target: AppendTarget,
 }
 
-/// What a parked fetch waits for.
+/// The condition that a parked fetch waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FetchNeed {
     /// A high watermark above its offset.
@@ -69,7 +69,7 @@ pub struct FetchWaiter {
     pub fetch: Fetch,
     /// When to give up; `None` while it waits for the device, which always answers.
     pub timer: Option<TimerId>,
-    /// What it waits for.
+    /// The condition that it waits for.
     pub need: FetchNeed,
     /// Already in the shard's queue of fetches to be tried again.
     pub is_queued: bool,
@@ -128,7 +128,7 @@ impl Waiters {
         self.deletions.len() < limits::WAITERS_PER_PARTITION_MAX
     }
 
-    /// How many wait.
+    /// The number of waiters.
     #[must_use]
     pub fn len(&self) -> usize {
         self.appends.len()
@@ -138,7 +138,7 @@ impl Waiters {
             + self.deletions.len()
     }
 
-    /// Whether nobody waits.
+    /// Whether there are no waiters.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -174,7 +174,7 @@ impl Waiters {
         }
     }
 
-    /// Parks a marker that readers see until it is on the device, too.
+    /// Parks an already visible marker until it is on disk.
     pub fn park_marker(&mut self, waiter: AppendWaiter) {
         self.markers.push_back(waiter);
     }
@@ -245,8 +245,8 @@ impl Waiters {
         self.lookups.push_back(waiter);
     }
 
-    /// Marks every lookup as queued and gives the number of those that were not: however often the device
-    /// answers, a lookup stands once in the shard's queue.
+    /// Marks all lookups as queued and returns how many were not. Each lookup is thus queued only
+    /// once, however many reads complete.
     pub fn queue_lookups(&mut self) -> usize {
         let added = self.lookups.len() - self.lookups_queued;
         self.lookups_queued = self.lookups.len();
@@ -268,7 +268,7 @@ impl Waiters {
         self.deletions.push_back((origin, before));
     }
 
-    /// Whether a deletion is on its way.
+    /// Whether a deletion is pending.
     #[must_use]
     pub fn has_deletion(&self) -> bool {
         !self.deletions.is_empty()

@@ -1,15 +1,15 @@
 //! Which offsets readers may see.
 //!
-//! Owns: high watermark and last stable offset, decided from what the log has stored.
+//! Owns: high watermark and last stable offset, derived from the log's stored offset.
 //! Never: performs I/O, looks at records; moves backwards.
-//! Invariants: log start <= last stable offset <= high watermark <= what is stored <= log end.
+//! Invariants: log start <= last stable offset <= high watermark <= stored offset <= log end.
 //! Source: docs/design/kafka.md#fetch, docs/design/storage.md#write-path; KIP-98 (last stable offset).
 
 use api::partition::Isolation;
 use model::offset::{LeaderEpoch, Offset};
 use storage::log::LogBounds;
 
-/// What a partition's readers may see of its log.
+/// The offsets of a log that consumers may see.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Visible {
     /// First readable offset.
@@ -42,15 +42,15 @@ pub struct Watermark {
 }
 
 impl Watermark {
-    /// The one that follows from what a log has stored.
+    /// The watermark for a log's stored offset.
     #[must_use]
     pub const fn of(stored: &LogBounds) -> Self {
         let high = stored.stored_upto;
         Self { high }
     }
 
-    /// Decides anew after the log has stored more; true if the high watermark rose. There is one replica, so what it has
-    /// stored is what all have.
+    /// Updates the watermark after the log has stored more; `true` if it rose. With one replica it
+    /// equals the stored offset.
     pub fn advance(&mut self, stored: &LogBounds) -> bool {
         let is_higher = stored.stored_upto > self.high;
         self.high = self.high.max(stored.stored_upto);
@@ -63,7 +63,7 @@ impl Watermark {
         self.high
     }
 
-    /// What readers may see of the log that looks like this.
+    /// The visible offsets of a log in this state.
     #[must_use]
     pub fn visible(self, log: &LogBounds) -> Visible {
         assert!(

@@ -1,8 +1,8 @@
-//! What is left of a quota.
+//! The token bucket of a quota.
 //!
 //! Owns: [`Bucket`]: a balance that fills with time and may fall below zero.
 //! Never: refuses a charge.
-//! Invariants: the balance is at most what the quota gives in its window.
+//! Invariants: the balance never exceeds the rate times the window.
 //! Source: KIP-599 (token bucket), KIP-13 (window); docs/design/security.md#limits.
 
 use std::time::Duration;
@@ -10,18 +10,18 @@ use std::time::Duration;
 use api::quota::{Account, Quota, Rate};
 use model::time::Instant;
 
-/// How long a client waits at most for time and connections: one of these windows.
+/// The longest throttle time for request-time and connection quotas: one window.
 const SHORT_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// What clients can be told: milliseconds in 31 bits.
+/// The longest throttle time that fits the wire: 31 bits of milliseconds.
 const WAIT_MAX: Duration = Duration::from_millis(i32::MAX as u64);
 
-/// What is left of a quota.
+/// A token bucket.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bucket {
-    /// What fills it.
+    /// The refill rate.
     pub(super) rate: Rate,
-    /// What was charged here and the core that keeps the account does not know.
+    /// Charges not yet reported to the account's owner.
     pub(super) untold: f64,
     quota: Quota,
     left: f64,
@@ -29,7 +29,7 @@ pub(super) struct Bucket {
 }
 
 impl Bucket {
-    /// That of an account that was not charged for long.
+    /// A full bucket.
     pub(super) fn full(account: &Account, now: Instant) -> Self {
         let (quota, rate) = (account.quota, account.rate);
         Self {
@@ -41,7 +41,7 @@ impl Bucket {
         }
     }
 
-    /// Lets it fill until now, by the present limit.
+    /// Refills up to now at the current rate.
     pub(super) fn bring_up(&mut self, account: &Account, now: Instant) {
         let was_full = self.fill(now);
         if self.rate != account.rate {
@@ -71,12 +71,12 @@ impl Bucket {
         }
     }
 
-    /// What is left, negative for a debt.
+    /// The balance; negative means debt.
     pub(super) fn left(&self) -> f64 {
         self.left
     }
 
-    /// Takes the word of the core that keeps the account; it does not know the latest charges.
+    /// Adopts the owner's balance, minus the charges that the owner has not seen.
     pub(super) fn learn(&mut self, now: Instant, left: f64) {
         self.fill(now);
         self.left = (left - self.untold).min(capacity(self.quota, self.rate));
@@ -106,7 +106,7 @@ impl Bucket {
     }
 }
 
-/// What is gained in a second, in the unit of charges: those for time are in seconds of a core.
+/// The refill per second, in the unit of charges. Request time is charged in core seconds.
 fn unit_rate(quota: Quota, rate: Rate) -> f64 {
     match quota {
         Quota::Work => rate.get() / 100.0,

@@ -1,4 +1,4 @@
-//! Tests of what clients are charged, on one core and on several.
+//! Tests of quota accounting, on one core and on several.
 //!
 //! Owns: a handful of cores that pass each other's reports on.
 //! Never: reads a clock.
@@ -120,7 +120,7 @@ fn accounts_at_rest_make_room_for_others() {
         charge(at(0), client, 100.0);
     }
     let count = || ledger.books.borrow().accounts.len();
-    // Nobody is at rest: whoever comes now is charged, but not remembered.
+    // No account is idle, so a new client is charged but not tracked.
     assert_eq!(charge(at(0), ACCOUNTS_MAX, 1_100.0), ms(1_000));
     assert_eq!(charge(at(0), ACCOUNTS_MAX, 1_100.0), ms(1_000));
     assert_eq!(count(), ACCOUNTS_MAX);
@@ -168,7 +168,7 @@ fn a_charge_on_one_core_is_known_to_the_keeper_and_then_to_the_others() {
     cores.exchange();
     assert_eq!(cores.ledgers[keeper].debt(at(0), &etl), ms(5_000));
     assert_eq!(cores.ledgers[one].debt(at(0), &etl), ms(5_000));
-    // It has not asked yet; its first charge brings the truth.
+    // It has not reported yet; its first charge fetches the real balance.
     assert_eq!(
         cores.ledgers[other].charge(at(0), &etl, 100.0),
         Duration::ZERO
@@ -205,7 +205,7 @@ fn charges_made_while_a_report_is_on_its_way_are_neither_lost_nor_counted_twice(
 
 /// Connections on all cores that send as soon as they have waited as long as they were told.
 fn bytes_sent(cores: &mut Cores, connections: usize, seconds: u64) -> f64 {
-    // So small that what all connections owe at the beginning and at the end hardly counts.
+    // Small enough that the debts at the start and the end are negligible.
     const REQUEST: f64 = 16_384.0;
     let etl = account(Quota::Produced, MIB, "etl");
     let mut free_at = vec![0; connections];
@@ -231,7 +231,7 @@ fn bytes_sent(cores: &mut Cores, connections: usize, seconds: u64) -> f64 {
 fn all_cores_together_hold_the_rate_however_many_there_are() {
     for (count, connections) in [(1, 1), (2, 2), (4, 16), (8, 64), (16, 16)] {
         let mut cores = Cores::new(count, Quota::Produced, MIB);
-        // What was saved up is gone after this.
+        // This uses up the initial credit.
         bytes_sent(&mut cores, connections, 30);
         let rate = bytes_sent(&mut cores, connections, 60) / 60.0 / MIB;
         assert!((0.95..=1.05).contains(&rate), "{count} cores: {rate}");

@@ -1,6 +1,7 @@
-//! The way of one command through the guard, and of its reply back.
+//! The path of one command through the guard, and of its reply back.
 //!
-//! Owns: the short way of appends and fetches; holding a change until the audit log has it; the review of replies.
+//! Owns: the fast path of appends and fetches; holding a change until the audit log has it; the
+//! review of replies.
 //! Never: knows what other commands need; `rules` does.
 //! Invariants: a change is in the audit log before it is made, unless it frees a full disk; held changes keep their order.
 //! Source: ADR-0022, ADR-0023.
@@ -22,10 +23,11 @@ use super::passport::Identity;
 use super::rules::{self, Refusal, Review, Ruling};
 use crate::audit::Required;
 
-/// Topics in the passports of one core, about 150 bytes each. Further ones are judged at every request.
+/// Topics in the passports of one core, about 150 bytes each. Further ones are authorized at every
+/// request.
 const REMEMBERED_MAX: usize = 500_000;
 
-/// What becomes of a command.
+/// The guard's decision on a command.
 #[derive(Debug)]
 pub(crate) enum Verdict {
     /// It goes to its owner, perhaps without some of its elements.
@@ -161,7 +163,7 @@ impl State {
     ) -> Vec<(Origin, Verdict)> {
         self.outbox.handle_appended(now, result);
         if let Some(failure) = self.outbox.failure() {
-            // Appends and fetches leave their short way, on which nobody asks the audit log.
+            // Appends and fetches leave the fast path, which does not check the audit log.
             self.edition += u64::from(self.config.audit.required == Required::All);
             let held = self.held.drain(..);
             return held
@@ -228,7 +230,8 @@ impl State {
         }
     }
 
-    /// Checks what an allowed append or fetch needs besides its right, and opens the short way for the next one.
+    /// Checks the other conditions of an authorized append or fetch, and opens the fast path for
+    /// the next one.
     fn use_records(
         &mut self,
         now: Now,

@@ -12,7 +12,7 @@ use model::ids::ShardId;
 
 use crate::metadata::QuotaTable;
 
-/// What users hold.
+/// Usage per user.
 #[derive(Debug)]
 pub(crate) struct Census {
     me: ShardId,
@@ -57,7 +57,7 @@ impl Census {
         }
     }
 
-    /// Takes what a core counted of a user.
+    /// Stores one core's count for a user.
     pub(crate) fn set(&mut self, core: ShardId, user: &str, usage: Usage) {
         let was_full = self.is_full(user);
         let cores = self.users.entry(user.to_owned()).or_default();

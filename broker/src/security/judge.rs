@@ -1,8 +1,9 @@
-//! What a rule may ask about the caller of one command.
+//! The authorization queries available to a rule.
 //!
 //! Owns: [`Judge`]; taking refused elements out of a command, and putting their answers into its reply.
 //! Never: knows what a command needs; `rules` does.
-//! Invariants: each refusal of something that the client named is audited; filtering a list is not.
+//! Invariants: each refusal of a resource that the client named is audited; filtering a list is
+//! not.
 //! Source: ADR-0022.
 
 use api::access::{Denied, Operation, Resource};
@@ -29,7 +30,7 @@ pub(super) struct Judge<'a> {
     pub(super) changes: Vec<AuditEntry>,
 }
 
-/// The answers of refused elements, with their places in the command.
+/// The answers of refused elements, with their indexes in the command.
 #[derive(Debug)]
 pub(super) struct Sifted<R>(Vec<(usize, R)>);
 
@@ -135,7 +136,7 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// Audits something that is allowed and does not wait for the audit log.
+    /// Audits an allowed action that does not wait for the audit log.
     pub(super) fn note(
         &mut self,
         operation: Operation,
@@ -169,7 +170,7 @@ impl<'a> Judge<'a> {
         });
     }
 
-    /// The name that rights are judged by; `None` for an id that no topic has.
+    /// The name used for authorization; `None` for an id that no topic has.
     pub(super) fn name_of<'k>(&self, key: &'k TopicKey) -> Option<&'k str>
     where
         'a: 'k,

@@ -1,8 +1,8 @@
-//! What the guard remembers of a connection, so that an append or a fetch costs one short search.
+//! Cached authorization of a connection, so that an append or a fetch costs one short search.
 //!
 //! Owns: [`Identity`] and [`Passport`].
 //! Never: remembers a refusal, or a topic that does not exist: a client could invent names without end.
-//! Invariants: a stamp counts only while its edition is the guard's.
+//! Invariants: a stamp is valid only while its edition is the guard's.
 //! Source: ADR-0022.
 
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 //!
 //! Owns: one rule per command, and the form of each refusal.
 //! Never: has a default: a new command does not compile until it has a rule (V8).
-//! Invariants: a right is judged by the name, before anything is looked up (V3).
+//! Invariants: a right is checked by name, before anything is looked up (V3).
 //! Source: docs/rights.md#what-each-api-needs, which follows Apache Kafka 4; KAFKA-18813.
 #![warn(clippy::wildcard_enum_match_arm)]
 
@@ -30,7 +30,7 @@ pub(super) type Ruling = Result<Review, Refusal>;
 
 type Filter = Box<dyn FnOnce(&mut Judge<'_>, &mut Reply)>;
 
-/// What is done to the reply of a command that passes.
+/// The review that the reply of an admitted command needs.
 pub(super) enum Review {
     /// Nothing.
     None,
@@ -45,12 +45,14 @@ pub(super) enum Review {
 pub(super) enum Refusal {
     Denied(Denied),
     NotAudited(AuditError),
-    /// A command of a partition names no topic that this core knows. The owner might know it, and would not judge it.
+    /// A command of a partition names no topic that this core knows. The owner might know it, and
+    /// would not authorize it.
     Partition(PartitionError),
     Reply(Box<Reply>),
 }
 
-/// Whether a command needs no login: the steps of a login, and the call back of a connection's own fetch.
+/// Whether a command needs no login: the steps of a login, and the cancellation of a connection's
+/// own fetch.
 pub(super) const fn is_open(command: &Command) -> bool {
     matches!(
         command,
@@ -59,7 +61,7 @@ pub(super) const fn is_open(command: &Command) -> bool {
     )
 }
 
-/// Judges a command and takes out the elements that are refused.
+/// Authorizes a command and takes out the elements that are refused.
 pub(super) fn rule(judge: &mut Judge<'_>, command: &mut Command) -> Ruling {
     match command {
         Command::Partition(command) => records::partition(judge, command),

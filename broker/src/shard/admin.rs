@@ -1,6 +1,6 @@
 //! Metadata as clients see and change it.
 //!
-//! Owns: what is answered from the image at once and what is proposed.
+//! Owns: the choice between answering from the image and proposing a change.
 //! Never: changes the image; checks are `metadata`'s.
 //! Invariants: validate-only proposes nothing; a request whose elements are all refused proposes nothing.
 //! Source: docs/design/kafka.md#topics, docs/design/kafka.md#configs.
@@ -46,7 +46,7 @@ impl Mode {
     }
 }
 
-/// How topics are made: for good or not, and at whose expense.
+/// Options for creating topics: whether only to validate, and the account to charge.
 #[derive(Debug)]
 struct Terms {
     mode: Mode,
@@ -174,7 +174,7 @@ impl Shard {
             })
             .collect();
         let planned = plan_create_all(&self.image, config, &missing, &mut self.prng);
-        // What may not be created is answered as what it is: unknown, or an illegal name.
+        // A topic that may not be created is reported as unknown or as an illegal name.
         planned.into_iter().filter_map(Result::ok).collect()
     }
 

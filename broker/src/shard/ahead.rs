@@ -1,6 +1,6 @@
-//! Looking ahead at the commands that come next.
+//! Prefetching for upcoming commands.
 //!
-//! Owns: from how many partitions on that is worth it, and at how many commands.
+//! Owns: the partition count at which prefetching pays off, and its depth.
 //! Never: changes anything, answers anything.
 //! Invariants: none; leaving it out costs time only.
 //! Source: docs/performance.md#all-numbers (P15); `docs/investigations/2026-11-ten-thousand-partitions.md`.
@@ -12,13 +12,13 @@ use storage::LogId;
 
 use super::Shard;
 
-/// Partitions of a shard from which on their state is no longer in the processor's cache when it is needed: some 2 KiB
-/// each is read and written by an append, and a core has a cache of its own of half a MiB or more.
+/// The partition count at which their state no longer fits the CPU cache. An append touches about 2
+/// KiB per partition, and a core's private cache holds 512 KiB or more.
 const WORTH_FROM: usize = 256;
 
 impl Shard {
-    /// Reads what the first [`COMMANDS_AHEAD`] of these commands need of their partitions, so that they wait for memory
-    /// together and not one after the other. To be called before they are handled.
+    /// Prefetches partition state for the first [`COMMANDS_AHEAD`] commands, so that their cache
+    /// misses overlap. Call it before handling them.
     pub fn anticipate<'a>(&self, commands: impl Iterator<Item = &'a Command>) {
         if self.directory.len() < WORTH_FROM {
             return;

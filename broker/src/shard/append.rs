@@ -74,7 +74,7 @@ impl Shard {
         }
     }
 
-    /// Appends a batch that no transaction keeps out.
+    /// Appends a batch that has passed the transaction checks.
     pub(super) fn admit(&mut self, now: Now, origin: Origin, candidate: Candidate) {
         let (log, acks) = (candidate.log, candidate.acks);
         match self.place(now, candidate) {
@@ -152,7 +152,7 @@ impl Shard {
             return Err(AppendError::InternalTopic);
         }
         if candidate.info.is_log_append_time {
-            // What time a topic keeps is the topic's business: the records say theirs.
+            // The topic, not the producer, decides the timestamp type.
             clear_log_append_time(&mut candidate.batch);
             candidate.info = BatchInfo::parse_header(&candidate.batch)?;
         }
@@ -246,7 +246,7 @@ impl Shard {
         });
     }
 
-    /// Lets the partition decide what readers may see, now that its log may have stored more.
+    /// Updates a partition's watermark after its log may have stored more.
     fn advance_watermark(&mut self, log: LogId, bounds: &LogBounds) -> Option<Visible> {
         let watermark = &mut self.directory.get_mut(log)?.watermark;
         if watermark.advance(bounds) {
@@ -259,7 +259,7 @@ impl Shard {
         Some(watermark.visible(bounds))
     }
 
-    /// What readers may see of a partition.
+    /// The visible offsets of a partition.
     pub(super) fn visible(&self, log: LogId) -> Option<Visible> {
         self.directory.get(log)?.visible(&self.store)
     }
@@ -305,7 +305,7 @@ impl Shard {
     }
 }
 
-/// Where a batch is that its producer has sent before; `None` for a new one.
+/// The position of a duplicate batch; `None` for a new one.
 fn find_again(
     store: &Store,
     now: Now,
@@ -333,7 +333,7 @@ fn find_again(
         }
         Admit::Fenced => return Err(AppendError::ProducerFenced),
     }
-    // In the middle of a transaction everything belongs to it.
+    // During a transaction, all of the producer's batches must belong to it.
     let writer = info.producer.filter(|_| !info.is_transactional);
     let known = writer.and_then(|writer| store.producer(*log, writer.id));
     match known.and_then(|known| known.transaction) {
@@ -342,7 +342,7 @@ fn find_again(
     }
 }
 
-/// How a refusal of the store looks to a client.
+/// Maps a store error to a client error.
 pub(super) fn refused(error: IoError) -> AppendError {
     match error {
         IoError::NoSpace => AppendError::DiskFull,

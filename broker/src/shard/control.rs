@@ -1,4 +1,4 @@
-//! What the control core says.
+//! Messages from the control core.
 //!
 //! Owns: order of deltas, outcome of proposals.
 //! Never: answers a metadata change before it is applied here (the control core waits for all cores).

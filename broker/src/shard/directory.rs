@@ -20,7 +20,8 @@ use crate::partition::Partition;
 pub(super) struct Directory {
     partitions: Table<LogId, Box<Partition>>,
     logs: BTreeMap<TopicPartition, LogId>,
-    /// The same, for who asks for one: a search in the order of thousands costs several reads of memory.
+    /// The same entries for point lookups. Searching the ordered map would cost several cache
+    /// misses.
     by_name: FastMap<TopicPartition, LogId>,
     strays: BTreeMap<TopicPartition, LogId>,
 }
@@ -70,7 +71,7 @@ impl Directory {
         self.logs.range(whole(topic)).map(|(_, log)| *log).collect()
     }
 
-    /// So many served partitions after this one, in order.
+    /// A page of served partitions after this one, in order.
     pub(super) fn after(
         &self,
         after: Option<TopicPartition>,

@@ -60,7 +60,7 @@ impl Retries {
         self.searches_left = SEARCHES_PER_ROUND;
     }
 
-    /// Whether a search by time may begin in this round, before which none waits; counts it.
+    /// Takes one of this round's timestamp searches, if one is left and none is queued ahead.
     pub(super) fn may_search(&mut self) -> bool {
         let may = self.lookups.is_empty() && self.searches_left > 0;
         self.searches_left -= usize::from(may);
@@ -85,7 +85,7 @@ impl Shard {
         }
     }
 
-    /// Answers a parked fetch with what there is. One that was answered in the meantime is not missed.
+    /// Answers a parked fetch with the available data. An already answered one is ignored.
     pub(super) fn cancel_fetch(
         &mut self,
         now: Now,
@@ -132,7 +132,7 @@ impl Shard {
         self.queue_fetches(log, |_| true);
     }
 
-    /// Queues what waited for the device.
+    /// Queues the requests that waited for a disk read.
     pub(super) fn handle_readable(&mut self, log: LogId) {
         self.queue_fetches(log, |need| need == FetchNeed::Device);
         self.queue_lookups(log);

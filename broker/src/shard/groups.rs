@@ -1,6 +1,6 @@
 //! The coordinators of a shard: their image, their appends, their commands.
 //!
-//! Owns: which partition keeps what a command is about; the way from a guest's records into a log, and of its report back.
+//! Owns: the partition of each command's key; appending a guest's records and reporting the result.
 //! Never: knows the rules of a group or a transaction; `group` and `txn` do.
 //! Invariants: every append that a host asks for is reported to it.
 //! Source: docs/design/kafka.md#classic-groups; docs/design/kafka.md#internal-topics.
@@ -71,11 +71,12 @@ impl Topics for ImageTopics<'_> {
 }
 
 impl Shard {
-    /// Replays a bounded part of what loads.
+    /// Replays a bounded part of the loading partitions.
     pub(super) fn load_groups(&mut self, now: Now) {
         let topics = ImageTopics(&self.image, &self.config.broker);
         if self.groups.load(now, &mut self.store, &topics) {
-            // Topics may have gone away while nobody listened. It looks at every group, so not once per partition.
+            // Topics may have been deleted before the load. This scans every group, so it does not
+            // run per partition.
             self.groups.guest_mut().retain_topics(&topics);
         }
         self.transactions.load(now, &mut self.store, &topics);
@@ -136,7 +137,7 @@ impl Shard {
         self.reply(origin, reply);
     }
 
-    /// Transactions begin to be used: the topic for their state is made.
+    /// Creates the transaction state topic on first use.
     fn make_transactions_topic(&mut self, now: Now, origin: Origin) {
         let (image, config) = (&self.image, &self.config.broker);
         let topic = transactions_topic(image, config);
@@ -151,7 +152,7 @@ impl Shard {
         }
     }
 
-    /// The topic for the state of transactions was made, or not.
+    /// Answers the lookup that waited for the creation of the transaction state topic.
     pub(super) fn reply_transactions_topic(&mut self, origin: Origin) {
         // Every partition of it is on this broker: any id will do.
         let found = self.find_coordinator(self.partition_of_transaction(""));

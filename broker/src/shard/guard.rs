@@ -1,4 +1,5 @@
-//! What the shard does for its guard: it carries out verdicts, sends events and counts, and changes ACLs.
+//! The shard's side of the guard: it carries out verdicts, sends events and counts, and changes
+//! ACLs.
 //!
 //! Owns: the commands about ACLs; the walk that adds up stored bytes.
 //! Never: decides a right; `security` does.
@@ -48,8 +49,9 @@ impl Shard {
         self.guard.clone()
     }
 
-    /// Judges a command on the core of its caller, and returns what may go to the owner now. A refusal follows as
-    /// [`Output::Reply`], and a change that waited for the audit log as [`Output::Ask`].
+    /// Authorizes a command on the core of its caller, and returns the part that may go to the
+    /// owner now. A refusal follows as [`Output::Reply`], and a change that waited for the audit
+    /// log as [`Output::Ask`].
     pub fn guard_command(
         &mut self,
         now: Now,
@@ -70,7 +72,7 @@ impl Shard {
         }
     }
 
-    /// Sends what the guard has for the audit log and for the other cores.
+    /// Sends the guard's pending audit entries and usage reports.
     pub(super) fn serve_guard(&mut self, now: Now) {
         let Some(guard) = self.guard() else { return };
         if let Some(entries) = guard.poll_entries(now) {
@@ -91,7 +93,7 @@ impl Shard {
         }
     }
 
-    /// Asks as the broker, for an answer that says itself what it is about.
+    /// Sends a command as the broker. Its reply identifies itself, so no state is kept.
     pub(super) fn tell(&mut self, command: Command) {
         let origin = Origin {
             caller: Caller::broker(self.config.shard),

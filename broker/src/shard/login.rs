@@ -1,6 +1,6 @@
 //! Logins, users and access tokens.
 //!
-//! Owns: the way of their commands to `login` and to the metadata log.
+//! Owns: routing their commands to `login` and to the metadata log.
 //! Never: judges a proof; `login` does.
 //! Invariants: a token is shown only after it is committed.
 //! Source: docs/design/security.md#authentication; docs/design/security.md#authentication.

@@ -2,8 +2,8 @@
 //!
 //! Owns: the end of the chain, the appends that are not durable yet, when a head is signed.
 //! Never: reads more of the log than its last batch.
-//! Invariants: the chain moves on only with an append that the store took; a head is durable in the topic before the metadata
-//! get it, so a crash never looks like a cut.
+//! Invariants: the chain moves on only with an append that the store accepted; a head is durable in
+//! the topic before the metadata get it, so a crash never looks like a truncation.
 //! Source: ADR-0023.
 
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ use crate::metadata::{MetadataCommand, shard_of};
 pub(super) const SERIES: u64 = 2;
 /// A record is signed after this time at the latest. Until then a crash and an edit together would not be noticed.
 const SIGN_AFTER: Duration = Duration::from_secs(10);
-/// So many records are signed at once.
+/// A head is signed as soon as this many records are unsigned.
 const UNSIGNED_MAX: u64 = 1_000;
 
 /// The state of the notary. It stays empty on the other cores.
@@ -40,7 +40,7 @@ const UNSIGNED_MAX: u64 = 1_000;
 pub(super) struct Notary {
     /// `None` until the end of the log was read.
     chain: Option<Chain>,
-    /// For each append on its way: who waits for it, and the head that it holds.
+    /// For each append in flight: its waiter and the head that it contains.
     writes: BTreeMap<WriteId, (Option<Origin>, Option<String>)>,
     appends: u64,
     is_signing_due: bool,

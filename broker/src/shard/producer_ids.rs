@@ -1,6 +1,6 @@
 //! Producer ids: blocks from the metadata log, handed out one by one.
 //!
-//! Owns: the present and the next block, whoever waits for one.
+//! Owns: the current and the next block, and the waiting clients.
 //! Never: hands an id out twice; a block is used by one shard of one process only.
 //! Invariants: at most one block is being asked for; waiters are bounded and have a deadline.
 //! Source: KIP-98, KIP-730; docs/design/kafka.md#idempotence, docs/design/kafka.md#transactions.
@@ -30,7 +30,7 @@ const PREFETCH_AT: u64 = limits::PRODUCER_ID_BLOCK / 4;
 /// How long a client waits for an id.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// Who wants an id, and the command that needs it if it is not all he wants.
+/// A client that waits for an id, and the command that needs it, if any.
 pub(super) type Wanted = (Origin, Option<TransactionCommand>);
 
 /// Where producer ids come from.
@@ -99,7 +99,7 @@ impl Shard {
         }
     }
 
-    /// A block arrived: serves whoever waits.
+    /// Serves the waiting clients from a new block.
     pub(super) fn handle_producer_ids(&mut self, now: Now, first: ProducerId) {
         self.producer_ids.is_asking = false;
         let block = first.get()..first.get().saturating_add(limits::PRODUCER_ID_BLOCK);
@@ -123,7 +123,7 @@ impl Shard {
         }
     }
 
-    /// No block came: whoever waits learns it now, the next client asks again.
+    /// Fails the waiting clients. The next client requests a block again.
     pub(super) fn fail_producer_ids(&mut self, error: &MetadataError) {
         self.producer_ids.is_asking = false;
         self.refuse_producer_ids(error);
@@ -137,7 +137,7 @@ impl Shard {
         }
     }
 
-    /// Answers everybody who waits for an id with an error.
+    /// Answers all waiting clients with an error.
     pub(super) fn refuse_producer_ids(&mut self, error: &MetadataError) {
         while let Some((wanted, timer)) = self.producer_ids.waiters.pop_front() {
             self.deadlines.cancel(timer);

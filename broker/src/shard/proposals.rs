@@ -28,14 +28,16 @@ use crate::ports::{Proposal, Wish};
 /// Proposals of one shard that may be unanswered: bounds memory while the control core is slow.
 const PROPOSALS_MAX: usize = 1_024;
 
-/// How long a proposal may take: half of a client's usual request timeout, so that it hears the outcome. The timeout in
-/// a request does not end it: the change happens all the same, and whoever is told otherwise makes it again.
+/// How long a proposal may take: half of a client's usual request timeout, so that it hears the
+/// outcome. The timeout in a request does not end it: the change happens all the same, and a client
+/// that saw a timeout would repeat it.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// What one element of a request became: proposed, or refused before.
+/// One element of a request: proposed, or already refused.
 pub(super) type Planned<T> = Result<T, MetadataError>;
 
-/// Who waits for a proposal. Elements are in the order asked for; proposed are those that are `Ok`.
+/// The request that waits for a proposal. Elements are in request order; the `Ok` ones were
+/// proposed.
 #[derive(Debug)]
 pub(super) enum Pending {
     /// Metadata with auto-creation: answered with whatever exists then.
@@ -47,15 +49,15 @@ pub(super) enum Pending {
     AclsCreated(Origin, Vec<Planned<()>>),
     /// The entries that each filter matched.
     AclsDeleted(Origin, Vec<Vec<Acl>>),
-    /// Nobody waits: the next head replaces one that is lost.
+    /// No request waits: the next head replaces one that is lost.
     AuditHead,
     Quotas(Origin, Vec<Planned<()>>),
     Users(Origin, Vec<Planned<()>>),
-    /// Somebody looks for the coordinator of a transaction.
+    /// A client looks for the coordinator of a transaction.
     TransactionsTopic(Origin),
     /// With the answer that is given once the change is committed.
     Token(Origin, TokenReply),
-    /// Somebody asks who votes on metadata.
+    /// A client describes the metadata quorum.
     Quorum(Origin),
     /// The shard itself wants a block.
     ProducerIds,
@@ -74,7 +76,7 @@ impl Shard {
         self.wish(now, Wish::Change(command), pending)
     }
 
-    /// Asks who votes on metadata.
+    /// Asks the control core to describe the quorum.
     pub(super) fn ask_quorum(&mut self, now: Now, origin: Origin) {
         self.wish(now, Wish::Quorum, Pending::Quorum(origin));
     }
@@ -229,7 +231,7 @@ impl Shard {
             Pending::Users(origin, planned) => {
                 self.reply(origin, LoginReply::Altered(results(planned, outcome)))
             }
-            // Ids that are exhausted are refused as an element; whoever waits must learn of it.
+            // Exhausted ids come back as a failed element, which the waiting clients must be told.
             Pending::ProducerIds => {
                 let error = outcome().err().unwrap_or(MetadataError::TimedOut);
                 self.fail_producer_ids(&error);

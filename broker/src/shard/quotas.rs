@@ -1,7 +1,7 @@
-//! Quotas: their description and change, and what topics cost.
+//! Quota commands, and the charges for topic changes.
 //!
-//! Owns: which changes are proposed; what is refused because its client is in debt.
-//! Never: makes anybody wait; sessions do.
+//! Owns: which changes are proposed; the refusal of clients that are over quota.
+//! Never: throttles a client; sessions do.
 //! Invariants: topics of one request are charged one after the other, so that one that exhausts the quota is the last one made.
 //! Source: docs/design/kafka.md#quotas; KIP-546, KIP-599.
 
@@ -17,7 +17,7 @@ use super::admin::Mode;
 use super::proposals::{Pending, Planned};
 use crate::metadata::{MetadataCommand, plan_quotas};
 
-/// Whom the partitions of a request are charged to.
+/// The account that a request's partitions are charged to.
 #[derive(Clone, Debug)]
 pub(super) struct Bill {
     pub(super) account: Account,
@@ -25,7 +25,7 @@ pub(super) struct Bill {
 }
 
 impl Shard {
-    /// Where the connections of this core are charged.
+    /// The quota accounting of this core.
     #[must_use]
     pub fn till(&self) -> Rc<dyn Till> {
         Rc::clone(&self.quotas) as Rc<dyn Till>
@@ -75,14 +75,15 @@ impl Shard {
         }
     }
 
-    /// Tells other cores what was charged here to accounts that they keep.
+    /// Reports charges to the cores that own the accounts.
     pub(super) fn report_charges(&mut self, now: Now) {
         while let Some(command) = self.quotas.poll_report(now.instant) {
             self.tell(command.into());
         }
     }
 
-    /// Charges what is planned, one after the other; refuses it where its client is in debt and may hear of that.
+    /// Charges the planned elements in order. Refuses them once the client is over quota, if its
+    /// version allows that.
     pub(super) fn bill<T>(
         &self,
         now: Now,

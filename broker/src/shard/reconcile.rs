@@ -1,6 +1,7 @@
 //! Making the store agree with the metadata image.
 //!
-//! Owns: which logs exist, their configuration and leader epochs; what a recovered store is matched against.
+//! Owns: which logs exist, their configuration and leader epochs; the reconciliation of a recovered
+//! store.
 //! Never: deletes a log unless the image says that its topic was deleted (docs/design/metadata.md#state-machine).
 //! Invariants: after a delta every partition that this shard leads has a log with the image's settings.
 //! Source: docs/design/metadata.md#state-machine, docs/design/recovery.md#verdicts; docs/design/kafka.md#leader-epochs.
@@ -27,7 +28,7 @@ use crate::metadata::{
 };
 use crate::partition::{AppendRules, AppendTarget, Depth, Partition, TimeRule, Waiters, Watermark};
 
-/// What follows for a partition from the configs of its topic.
+/// The partition settings derived from a topic's configs.
 #[derive(Clone, Debug)]
 struct Policies {
     rules: AppendRules,
@@ -52,7 +53,7 @@ impl Shard {
         }
     }
 
-    /// Does what the store must do because the image changed.
+    /// Applies the image's changes to the store.
     pub(super) fn apply_changes(&mut self, now: Now, image: Arc<Image>, changes: &[Change]) {
         let old = std::mem::replace(&mut self.image, Arc::clone(&image));
         let mut deleted = BTreeSet::new();
@@ -73,7 +74,7 @@ impl Shard {
                 }
                 Change::NamedConfigChanged | Change::AclsChanged | Change::AuditHeadChanged => {}
                 Change::QuotasChanged => self.quotas.replace(image.quotas().clone()),
-                // Whoever logs in asks the image.
+                // Logins read the image directly.
                 Change::UsersChanged => {}
                 Change::BrokersChanged => {
                     self.limit_compaction();
@@ -108,7 +109,7 @@ impl Shard {
         is_led && shard_of(tp.topic, tp.partition, self.config.shards) == self.config.shard
     }
 
-    /// Creates what is missing and brings the rest up to date; nothing happens the second time.
+    /// Creates missing logs and updates the rest. Idempotent.
     fn sync_topic(&mut self, now: Now, topic: &TopicState) {
         let policies = self.policies(topic);
         for (index, state) in (0_u32..).zip(&topic.partitions) {
@@ -164,7 +165,7 @@ impl Shard {
         log
     }
 
-    /// Starts the image's epoch; readers that believe in an older one are fenced.
+    /// Starts the image's epoch; readers with an older one are fenced.
     fn sync_epoch(&mut self, now: Now, log: LogId, epoch: LeaderEpoch) {
         let Some(partition) = self.directory.get_mut(log) else {
             return;
@@ -205,8 +206,8 @@ impl Shard {
         let mut log = settings.log;
         let mut is_delete_policy = settings.is_deleting;
         if topic.is_internal {
-            // Coordinators forget by tombstones, never by age, and answer when what they write is on the device,
-            // whatever the topic's configs or the defaults of all topics say.
+            // Coordinator topics never expire by age and are always disk-durable, regardless of
+            // topic configs and defaults.
             is_delete_policy = false;
             log.durability = Durability::Disk;
             log.is_delete_policy = false;
@@ -286,7 +287,7 @@ impl Shard {
     }
 }
 
-/// What a reader of a topic that just went away is told.
+/// The error for a consumer of a just deleted topic.
 fn unknown_topic(key: &TopicKey) -> PartitionError {
     match key {
         TopicKey::Name(_) => PartitionError::UnknownTopicOrPartition,
@@ -294,7 +295,7 @@ fn unknown_topic(key: &TopicKey) -> PartitionError {
     }
 }
 
-/// A distance in time; what is too large for an `i64` means "any".
+/// A time span; a value beyond `i64` means unlimited.
 fn clamped(millis: u64) -> i64 {
     i64::try_from(millis).unwrap_or(i64::MAX)
 }

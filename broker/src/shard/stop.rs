@@ -1,6 +1,6 @@
 //! The orderly stop.
 //!
-//! Owns: its phases, and what becomes of requests that still wait.
+//! Owns: its phases, and the handling of parked requests.
 //! Never: reports before the store says that everything is durable.
 //! Invariants: every command got its answer before `Stopped`.
 //! Source: docs/design/recovery.md#verdicts (clean marker).
@@ -23,11 +23,11 @@ use crate::partition::fetch::empty;
 const AUDIT_GRACE: Duration = Duration::from_millis(200);
 
 model::transitions! {
-    /// How far the stop is.
+    /// The phase of the stop.
     pub enum Phase {
         /// Serving.
         Running => [Stopping],
-        /// Only what is in flight is finished.
+        /// Only work in flight is finished.
         Stopping => [Stopped],
         /// Everything is durable.
         Stopped => [],
@@ -65,7 +65,7 @@ impl Shard {
             for log in self.directory.logs() {
                 self.abandon_writers(log);
             }
-            // After the writes: commits on their way were answered by what became of them.
+            // This follows the writes, so that commits in flight get their real outcome.
             self.abandon_coordinators(now);
             self.phase.become_next(Phase::Stopped);
             self.outputs.push_back(Output::Stopped);
@@ -78,7 +78,8 @@ impl Shard {
         let late = MetadataError::TimedOut;
         let reply: Option<Reply> = match command {
             Command::Topic(command) => match uncharged(command) {
-                // Clients take an empty list of brokers for a failed cluster; what is known is still true.
+                // Clients treat an empty broker list as a failed cluster, and the known metadata is
+                // still valid.
                 TopicCommand::Describe { topics, .. } => {
                     return self.reply_metadata(origin, &topics);
                 }
@@ -148,7 +149,7 @@ impl Shard {
     }
 }
 
-/// The command itself, whoever pays for it.
+/// The command without its quota wrapper.
 fn uncharged(command: TopicCommand) -> TopicCommand {
     match command {
         TopicCommand::Charged { command, .. } => uncharged(*command),

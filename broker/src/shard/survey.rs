@@ -1,6 +1,6 @@
-//! Rows about many partitions, for whoever shows or watches them.
+//! Paged listing of partitions for display and monitoring.
 //!
-//! Owns: what a row of a partition says.
+//! Owns: the contents of a partition's row.
 //! Never: walks more than a bounded piece at a time.
 //! Invariants: rows are in the order of partitions.
 //! Source: docs/design/gateway.md#meters.

@@ -1,9 +1,10 @@
 //! Transactions of a shard: partitions that ask whether they may take records, markers that they write, and their coordinator.
 //!
-//! Owns: what this shard asked of other partitions and was not answered yet; requests that wait for such an answer.
+//! Owns: the shard's unanswered commands to other partitions, and the requests that wait for them.
 //! Never: knows the rules of a transaction; `txn` does.
-//! Invariants: the first record of a producer in a transaction enters a partition only after the coordinator said so, and answers and
-//! markers of one coordinator arrive in the order in which it made them: no record comes behind the marker of its transaction.
+//! Invariants: the first record of a producer in a transaction enters a partition only after the
+//! coordinator confirmed it, and answers and markers of one coordinator arrive in the order in
+//! which it made them: no record follows the marker of its transaction.
 //! Source: docs/design/kafka.md#transactions; docs/design/kafka.md#transactions; KIP-890.
 
 use std::collections::BTreeMap;
@@ -31,7 +32,7 @@ use crate::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, group_partition};
 use crate::partition::{AppendTarget, AppendWaiter};
 use crate::txn::{Asked, Marked, Marking};
 
-/// What this shard asked of a partition or a coordinator.
+/// A command that this shard sent to a partition or a coordinator.
 #[derive(Debug)]
 enum Errand {
     /// Whether a producer's transaction has a partition.
@@ -40,7 +41,7 @@ enum Errand {
     Marker(Marked),
 }
 
-/// What the shard asked and was not answered yet.
+/// The shard's unanswered commands.
 #[derive(Debug, Default)]
 pub(super) struct Errands {
     waiting: BTreeMap<Ticket, Errand>,
@@ -67,7 +68,7 @@ enum Entrance {
 }
 
 impl Shard {
-    /// Lets a batch of a transaction in, or has it wait for the word of its transaction's coordinator.
+    /// Admits a transactional batch, or parks it until the coordinator confirms it.
     pub(super) fn enter(
         &mut self,
         now: Now,
@@ -91,7 +92,7 @@ impl Shard {
             id: producer.id,
             epoch: producer.epoch,
         };
-        // What is in the log already, or too old for it, is answered as such.
+        // Duplicates and stale batches are answered at once.
         let is_repeated = || matches!(self.store.admit(now, log, info), Admit::Duplicate { .. });
         if self.is_in(log, identity) || is_repeated() {
             return Entrance::Open;
@@ -99,7 +100,7 @@ impl Shard {
         Entrance::Asks(identity)
     }
 
-    /// Whether the log knows an open transaction of this producer, or a newer generation of it.
+    /// Whether the log knows an open transaction of this producer, or a newer epoch of it.
     fn is_in(&self, log: LogId, producer: Identity) -> bool {
         if self.errands.joins.contains_key(&(log, producer)) {
             return false;
@@ -120,7 +121,7 @@ impl Shard {
         let is_full = self.errands.parked >= WAITERS_PER_PARTITION_MAX;
         let is_internal = self.directory.get(log).is_some_and(|one| one.is_internal);
         if is_internal && !self.store.may_begin_transaction(log) {
-            // Who reads it here goes by the markers.
+            // Consumers of this partition rely on the markers.
             self.store.forget_aborted(log);
         }
         let refused = match membership {
@@ -166,7 +167,7 @@ impl Shard {
         self.outputs.push_back(Output::Ask { origin, command });
     }
 
-    /// What the shard asked is answered.
+    /// Handles the reply to one of the shard's own commands.
     pub(super) fn handle_answered(&mut self, now: Now, ticket: Ticket, reply: Reply) {
         if let Reply::Quota(QuotaReply::Kept { keeper, left }) = reply {
             return self.quotas.learn(now.instant, keeper, &left);
@@ -188,7 +189,7 @@ impl Shard {
                 .transactions
                 .guest_mut()
                 .handle_marked(now, &marked, result),
-            // Nothing was asked, or something else: it changes nothing.
+            // Ignore a reply that matches no pending command.
             _ => {}
         }
     }
@@ -245,7 +246,7 @@ impl Shard {
         }
     }
 
-    /// The shard stops: whoever waits for a coordinator is told to look for another broker.
+    /// At shutdown, redirects the requests that wait for a coordinator to another broker.
     pub(super) fn abandon_joins(&mut self) {
         while let Some((_, parked)) = self.errands.joins.pop_first() {
             for parked in parked {
@@ -332,8 +333,8 @@ impl Shard {
         Ok(Some(log))
     }
 
-    /// Tells the coordinators of markers that are on the device. After a loss of power they would not be asked for again, so
-    /// memory is not enough.
+    /// Acknowledges markers that are on disk. Memory durability is not enough: the coordinator
+    /// would not resend them after a power loss.
     pub(super) fn answer_markers(&mut self, log: LogId, flushed: Offset) {
         while let Some(marker) = self
             .directory
@@ -351,7 +352,7 @@ impl Shard {
         }
     }
 
-    /// A marker is durable. Offsets that it commits begin to count.
+    /// A marker is durable. Offsets that it commits become visible.
     fn marker_written(
         &mut self,
         log: LogId,

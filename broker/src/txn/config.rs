@@ -14,7 +14,8 @@ use crate::metadata::settings::broker_number;
 /// Transactional ids one shard remembers: bounds memory against clients that invent them.
 const IDS_MAX: usize = 100_000;
 
-/// An id counts once more for every so many of its bytes: 100,000 of the longest would take 10 GB.
+/// An id takes one more slot per this many bytes. Otherwise 100,000 of the longest would take 10
+/// GB.
 const ID_BYTES_PER_SLOT: usize = 256;
 
 /// How much an id counts against [`TransactionConfig::ids_max`].
@@ -22,10 +23,11 @@ pub(super) const fn slots(id: &str) -> usize {
     1 + id.len() / ID_BYTES_PER_SLOT
 }
 
-/// One of so many idle ids is forgotten when there are too many.
+/// An eviction removes `1 / EVICTION_SHARE` of the idle ids.
 pub(super) const EVICTION_SHARE: usize = 100;
 
-/// How long a request waits for the end of the transaction before it; then its client is told to come back.
+/// How long a request waits for the end of the transaction before it; then its client is told to
+/// retry.
 pub(super) const PATIENCE: Duration = Duration::from_secs(1);
 
 /// How long after a refusal a marker is tried again.
@@ -34,7 +36,7 @@ pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Requests that wait for the end of one transaction.
 pub(super) const WAITING_MAX: usize = 1_000;
 
-/// What the coordinator of transactions is told at birth.
+/// Settings of the transaction coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionConfig {
     /// `transaction.max.timeout.ms`.

@@ -1,7 +1,7 @@
-//! The end of a transaction: its outcome is written down, then every partition learns of it.
+//! The end of a transaction: the outcome is logged, then every partition gets a marker.
 //!
-//! Owns: outcomes, whether a producer or the clock wants them; which markers are still to be written.
-//! Never: wants a marker before the outcome is durable; forgets one.
+//! Owns: outcomes, from a producer or a timeout; the pending markers.
+//! Never: requests a marker before the outcome is durable; forgets one.
 //! Invariants: an outcome never changes; the next transaction begins when all partitions know of the last one.
 //! Source: docs/design/kafka.md#transactions; KIP-98, KIP-890.
 
@@ -17,16 +17,16 @@ use super::state::{IsTold, Next, Phase, Stored, Then, TimerKey};
 use super::{Fresh, Transactions};
 use crate::coordinator::{Place, WriteId};
 
-/// A marker that is wanted.
+/// A marker to write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Marking {
-    /// Where the outcome is written down.
+    /// The partition that stores the outcome.
     pub coordinator: TopicPartition,
-    /// Whose transaction ended, and how.
+    /// The producer whose transaction ended.
     pub producer: Identity,
-    /// How.
+    /// Commit or abort.
     pub outcome: Outcome,
-    /// What the report says.
+    /// Identifies the marker in its report.
     pub marked: Marked,
 }
 
@@ -40,7 +40,7 @@ pub struct Marked {
 }
 
 impl Transactions {
-    /// A producer ends its transaction; the answer, if nothing has to be written for it.
+    /// Ends a producer's transaction. Returns the answer if no write is needed.
     pub(super) fn end(&mut self, place: Place, end: End, fresh: Fresh) -> Option<TransactionReply> {
         let Some(transaction) = self.known.get_mut(&end.id) else {
             return Some(TransactionReply::Identity(Err(
@@ -86,7 +86,7 @@ impl Transactions {
         transaction.arm(&mut self.desk, now, &self.config);
     }
 
-    /// Wants the markers of a transaction whose outcome is durable.
+    /// Requests the markers of a transaction whose outcome is durable.
     pub(super) fn mark(&mut self, now: Now, id: &str) {
         let Some(transaction) = self.known.get_mut(id) else {
             return;
@@ -101,7 +101,7 @@ impl Transactions {
         self.complete(now, id);
     }
 
-    /// Asks for the markers that are not on their way.
+    /// Requests the markers that are not in flight.
     fn tell(&mut self, id: &str) {
         let Some(transaction) = self.known.get_mut(id) else {
             return;
@@ -125,7 +125,7 @@ impl Transactions {
         }
     }
 
-    /// A partition was asked for its marker.
+    /// Handles a partition's reply to a marker request.
     pub fn handle_marked(&mut self, now: Now, marked: &Marked, result: Result<(), AppendError>) {
         let Marked { id, partition } = marked;
         let Some(transaction) = self.known.get_mut(id) else {
@@ -143,7 +143,7 @@ impl Transactions {
         self.desk.timers.set(&mut transaction.retry, due, key);
     }
 
-    /// Asks again where a marker was refused, or writes down again that there is no more to ask.
+    /// Retries refused markers, or the refused completion record.
     pub(super) fn retry_due(&mut self, now: Now, wake_up: (Instant, TimerKey), id: &str) {
         let Some(transaction) = self.known.get_mut(id) else {
             return;
@@ -155,8 +155,8 @@ impl Transactions {
         }
     }
 
-    /// Ends the transaction once every partition knows its outcome. That is written down, and nobody waits for it: after a
-    /// stop the partitions would be asked again, and have nothing to end.
+    /// Completes the transaction once all markers are written. Nothing waits for this record: if it
+    /// is lost, the markers are resent and have no effect.
     fn complete(&mut self, now: Now, id: &str) {
         let Some(transaction) = self.known.get_mut(id) else {
             return;
@@ -217,7 +217,7 @@ impl Transactions {
         match then.next {
             Next::Nothing => {}
             Next::Mark => self.mark(now, &then.id),
-            // Whoever used it meanwhile wrote it down again, behind the tombstone.
+            // If the id was used meanwhile, a new record follows the tombstone.
             Next::Forget if transaction.is_settled() => {
                 if let Some(transaction) = self.known.remove(&then.id) {
                     self.slots -= super::config::slots(&then.id);
@@ -239,7 +239,7 @@ impl Transactions {
         transaction.not_written(write);
         transaction.arm_after(PATIENCE, &mut self.desk, now, &self.config);
         if transaction.stored.outcome().is_some() {
-            // All partitions know it, and the log does not.
+            // All markers are written, but the completion record is not.
             let due = now.instant.after(PATIENCE);
             let key = || TimerKey::Retry(id.clone());
             self.desk.timers.set(&mut transaction.retry, due, key);
@@ -253,7 +253,7 @@ fn decided(stored: Stored, outcome: Outcome, now: Now) -> Stored {
         Outcome::Committed => Phase::PrepareCommit,
         Outcome::Aborted => Phase::PrepareAbort,
     };
-    // What is left of the last transaction is not part of this one.
+    // Leftovers of the last transaction do not belong to this one.
     let is_open = stored.phase == Phase::Ongoing;
     let mut stored = stored.become_next(phase, now.wall);
     if !is_open {
@@ -263,7 +263,7 @@ fn decided(stored: Stored, outcome: Outcome, now: Now) -> Stored {
     stored
 }
 
-/// The next generation, which no client has before the transaction is over.
+/// The next epoch, which no client has before the transaction is over.
 const fn fenced(producer: Identity) -> Identity {
     Identity {
         epoch: ProducerEpoch::new(producer.epoch.get() + 1),

@@ -23,9 +23,9 @@ const VALUE_VERSION: i16 = 1;
 const PREVIOUS_TAG: u32 = 0;
 const NEXT_TAG: u32 = 1;
 const CLIENT_VERSION_TAG: u32 = 2;
-/// The version of transactions in which partitions get in with their first record.
+/// The version of transactions in which partitions are added with their first record.
 const IMPLICIT: i16 = 2;
-/// What the wire has for a time that there is not.
+/// The encoding of an absent time.
 const NO_TIME: i64 = -1;
 
 /// Record that stores a transactional id.

@@ -1,6 +1,7 @@
 //! From a request to a change of state.
 //!
-//! Owns: [`Request`]; producers that begin, partitions that join; who waits for the end of a transaction.
+//! Owns: [`Request`]; producer initialization, added partitions, and requests that wait for a
+//! transaction to end.
 //! Never: ends a transaction; `ending` does.
 //! Invariants: every request is answered once: now, when its record is durable, or when the transaction before it has ended.
 //! Source: docs/design/kafka.md#transactions.
@@ -22,10 +23,10 @@ use super::{Fresh, Transactions};
 use crate::coordinator::wire::TEXT_BYTES_MAX;
 use crate::coordinator::{Desk, Place, Topics};
 
-/// A command, and a producer id that nobody had if it may need one.
+/// A command, and a new producer id if it may need one.
 #[derive(Debug)]
 pub struct Asked {
-    /// What is asked.
+    /// The command.
     pub command: TransactionCommand,
     /// See [`Transactions::wants_producer_id`].
     pub fresh: Fresh,
@@ -37,13 +38,13 @@ pub(super) enum Request {
     Begin(Begin),
     /// Partitions get in.
     Add(Add, Enrolment),
-    /// A partition that should be in.
+    /// Verifies that a partition is in the transaction.
     Verify(Join),
     End(End),
     Describe(String),
 }
 
-/// A partition that gets in with the next record. The shards bound how many there are.
+/// A partition that the next record adds. The shards bound how many there are.
 #[derive(Debug)]
 pub(super) struct Joining {
     pub(super) origin: Origin,
@@ -68,7 +69,7 @@ impl Request {
     /// Looks the topics of a command up.
     ///
     /// # Errors
-    /// The answer: one does not exist.
+    /// The reply for a partition that does not exist.
     pub(super) fn of(
         command: TransactionCommand,
         topics: &dyn Topics,
@@ -158,7 +159,7 @@ impl Transactions {
         }
     }
 
-    /// A producer begins; the answer, if nothing has to be written for it.
+    /// Initializes a producer. Returns the answer if no write is needed.
     fn begin(&mut self, place: Place, begin: Begin, fresh: Fresh) -> Option<TransactionReply> {
         let refused = |error| Some(TransactionReply::Identity(Err(error)));
         let timeout_ms = u32::try_from(begin.timeout_ms).unwrap_or(0);
@@ -207,7 +208,7 @@ impl Transactions {
             Start::AbortFirst => {
                 self.abort(place.now, &begin.id);
                 if let Some(transaction) = self.known.get_mut(&begin.id) {
-                    // It goes on with the epoch of the markers, also if it has to ask again.
+                    // The producer continues with the markers' epoch, even if it must retry.
                     transaction.before = begin.known.map(|_| present.epoch);
                 }
                 return self.wait(place, Request::Begin(begin), fresh);
@@ -272,8 +273,8 @@ impl Transactions {
         None
     }
 
-    /// Partitions that came while a record was on its way get in with one more: every record has all partitions, and one request
-    /// may write to thousands.
+    /// Adds, in one record, the partitions that arrived while a write was in flight. Every record
+    /// lists all partitions, and one request may write to thousands.
     pub(super) fn join_together(&mut self, now: Now, id: &str) {
         let Some(transaction) = self.known.get_mut(id) else {
             return;
@@ -307,8 +308,8 @@ impl Transactions {
         }
     }
 
-    /// Forgets those ids that were not used for the longest time; false if all are in use. Some clients have a new id for every
-    /// transaction.
+    /// Evicts the least recently used ids; false if all are in use. Some clients have a new id for
+    /// every transaction.
     fn make_room(&mut self, needed: usize) -> bool {
         // Ids that come while tombstones are written share one eviction.
         if self.slots + needed <= self.config.ids_max || needed <= self.freed {
@@ -335,8 +336,8 @@ impl Transactions {
         needed <= self.freed
     }
 
-    /// A partition asks whether it is in a transaction. Without this a record that comes late, after the marker, would open a
-    /// transaction that nobody ends.
+    /// A partition asks whether it is in a transaction. Without this a record that comes late,
+    /// after the marker, would open a transaction that never ends.
     fn verify(&mut self, place: Place, join: Join) -> Option<TransactionReply> {
         let refused = |error| Some(TransactionReply::Done(Err(error)));
         let Some(transaction) = self.known.get_mut(&join.membership.id) else {
@@ -356,7 +357,7 @@ impl Transactions {
         }
     }
 
-    /// Puts a request aside until every partition knows how the last transaction ended.
+    /// Parks a request until all markers of the last transaction are written.
     pub(super) fn wait(
         &mut self,
         place: Place,
@@ -399,7 +400,7 @@ impl Transactions {
         }
     }
 
-    /// Tells whoever waits too long to come back.
+    /// Tells requests that have waited too long to retry.
     pub(super) fn patience_due(
         &mut self,
         now: Now,

@@ -1,4 +1,4 @@
-//! What a request means for a transaction, by its state.
+//! Decisions on requests, by transaction state.
 //!
 //! Owns: the decision tables of InitProducerId, EndTxn and of partitions that join.
 //! Never: changes anything.
@@ -12,41 +12,42 @@ use model::ids::ProducerEpoch;
 
 use super::state::{Phase, Stored};
 
-/// From this epoch on a producer goes on with another id: the last one that the wire has is for the marker that fences it.
+/// At this epoch a producer gets a new id. The highest epoch is reserved for the marker that fences
+/// it.
 const EPOCH_USED_UP: u16 = i16::MAX.cast_unsigned() - 1;
 
-/// What a producer that begins is to become.
+/// The decision on an InitProducerId.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Start {
     /// The next generation.
     Next,
     /// The first generation of another id.
     Renewed,
-    /// What it is: its last request was carried out, and the answer was lost.
+    /// Keep the identity: this retries a request whose response was lost.
     Same,
-    /// Nothing before the open transaction was aborted.
+    /// Abort the open transaction first.
     AbortFirst,
-    /// Nothing before the partitions know how the last transaction ended.
+    /// Wait for the markers of the last transaction.
     Wait,
-    /// Nothing.
+    /// Refuse the request.
     Refused(TransactionError),
 }
 
-/// What the end of a transaction means.
+/// The decision on an EndTxn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
-    /// It ends.
+    /// End the transaction.
     Now(Outcome),
-    /// It ended like that before: the answer was lost.
+    /// It has already ended this way; the response was lost.
     Before,
-    /// The partitions have to know first how the last one ended.
+    /// Wait for the markers of the last transaction.
     Wait,
-    /// It does not.
+    /// Refuse the request.
     Refused(TransactionError),
 }
 
 impl Stored {
-    /// Whether its next generation needs another id.
+    /// Whether its next epoch needs another id.
     pub(super) fn is_used_up(&self) -> bool {
         self.producer.epoch.get() >= EPOCH_USED_UP
     }
@@ -56,7 +57,8 @@ impl Stored {
         self.next.is_none() && self.producer.epoch.get() > EPOCH_USED_UP
     }
 
-    /// Judges a producer that begins; `known` is who it says it was, `before` the epoch that it had before the last bump.
+    /// Decides an InitProducerId. `known` is the identity that the producer claims; `before` is its
+    /// epoch before the last bump.
     pub(super) fn judge_start(
         &self,
         known: Option<Identity>,
@@ -81,7 +83,7 @@ impl Stored {
         match known {
             None => next,
             Some(known) if known == self.producer => next,
-            // Whoever has a transaction open got the answer.
+            // A producer with an open transaction must have received the response.
             Some(_) if self.phase == Phase::Ongoing => Start::Refused(TransactionError::Fenced),
             Some(known) if is_renewed(known) || Some(known.epoch) == before => {
                 match self.is_fenced_for_good() {
@@ -160,7 +162,7 @@ impl Stored {
                 Ending::Before
             }
             (Phase::CompleteCommit | Phase::CompleteAbort, Wanted::Abort) if is_repeated => invalid,
-            // A producer that does not know whether a partition took something aborts what may be nothing.
+            // A producer that is unsure whether a write succeeded may abort an empty transaction.
             (Phase::Empty | Phase::CompleteCommit | Phase::CompleteAbort, Wanted::Abort) => {
                 Ending::Now(Outcome::Aborted)
             }
@@ -171,7 +173,7 @@ impl Stored {
     /// Whether this producer is the one of the transactional id, once its last transaction has ended everywhere.
     ///
     /// # Errors
-    /// Why it is not.
+    /// The reason for the refusal.
     pub(super) fn check(&self, producer: Identity) -> Result<(), TransactionError> {
         let present = self.successor();
         if producer.id != present.id {

@@ -1,8 +1,10 @@
 //! State of one transactional id.
 //!
-//! Owns: [`Stored`], which is what its record says; [`Transaction`], with what only memory knows; its writes and deadlines.
+//! Owns: [`Stored`], the persistent state; [`Transaction`], which adds the in-memory state, writes
+//! and deadlines.
 //! Never: decides what a request means; `rules` does.
-//! Invariants: `stored` is what the log will say when all writes are durable; a refused write takes its change back.
+//! Invariants: `stored` equals the log's state once all writes are durable; a refused write is
+//! rolled back.
 //! Source: docs/design/kafka.md#transactions.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -30,9 +32,9 @@ model::transitions! {
         Empty => [Empty, Ongoing, PrepareAbort],
         /// A transaction is open.
         Ongoing => [Ongoing, PrepareCommit, PrepareAbort],
-        /// It is committed; markers are on their way.
+        /// It is committed; markers are being written.
         PrepareCommit => [CompleteCommit],
-        /// It is aborted; markers are on their way.
+        /// It is aborted; markers are being written.
         PrepareAbort => [CompleteAbort],
         /// Every partition knows that it was committed.
         CompleteCommit => [Empty, Ongoing, PrepareAbort],
@@ -42,7 +44,7 @@ model::transitions! {
 }
 
 impl Phase {
-    /// As its record has it.
+    /// Its encoding in a record.
     pub(super) const fn to_wire(self) -> i8 {
         match self {
             Self::Empty => 0,
@@ -71,10 +73,10 @@ impl Phase {
     }
 }
 
-/// What the log says of a transactional id.
+/// The persistent state of a transactional id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Stored {
-    /// Its producer. Once a transaction is decided, the generation that its markers carry.
+    /// Its producer. Once a transaction is decided, the epoch that its markers carry.
     pub producer: Identity,
     /// The id before this one, whose epochs were used up.
     pub previous: Option<ProducerId>,
@@ -95,7 +97,7 @@ pub(super) struct Stored {
 }
 
 impl Stored {
-    /// Of a producer that begins.
+    /// The state of a newly initialized producer.
     pub(super) const fn new(producer: Identity, timeout_ms: u32, now: Timestamp) -> Self {
         Self {
             producer,
@@ -117,7 +119,7 @@ impl Stored {
         self
     }
 
-    /// How a transaction ended whose partitions do not all know it yet.
+    /// The outcome of a transaction whose markers are still pending.
     pub(super) const fn outcome(&self) -> Option<Outcome> {
         match self.phase {
             Phase::PrepareCommit => Some(Outcome::Committed),
@@ -126,13 +128,13 @@ impl Stored {
         }
     }
 
-    /// Who the producer is after the markers.
+    /// The producer's identity after the markers.
     pub(super) fn successor(&self) -> Identity {
         let epoch = ProducerEpoch::new(0);
         self.next.map_or(self.producer, |id| Identity { id, epoch })
     }
 
-    /// As a list shows it.
+    /// The entry for ListTransactions.
     pub(super) fn listing(&self, id: &str) -> TransactionListing {
         TransactionListing {
             id: id.to_owned(),
@@ -142,7 +144,7 @@ impl Stored {
         }
     }
 
-    /// As describe shows it.
+    /// The view for DescribeTransactions.
     pub(super) fn view(&self, id: &str) -> TransactionView {
         TransactionView {
             listing: self.listing(id),
@@ -152,29 +154,29 @@ impl Stored {
     }
 }
 
-/// Whose deadline it is, by transactional id.
+/// The key of a timer, by transactional id.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TimerKey {
     /// The transaction is open for too long, or the id was not used for too long.
     Clock(String),
-    /// Whoever waits has waited long enough.
+    /// A parked request has timed out.
     Patience(String),
     /// Markers were refused.
     Retry(String),
 }
 
-/// What follows when a write is reported.
+/// The continuation of a write.
 #[derive(Debug)]
 pub struct Then {
     /// Transactional id.
     pub(super) id: String,
-    /// Who waits, and the answer if the write is durable.
+    /// The waiting requests, with their answers if the write is durable.
     pub(super) answers: Vec<(Origin, TransactionReply)>,
-    /// What else.
+    /// The next action.
     pub(super) next: Next,
 }
 
-/// What follows a write besides its answer.
+/// The action after a write, besides answering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
     /// Nothing.
@@ -186,7 +188,7 @@ pub(super) enum Next {
 }
 
 impl Then {
-    /// Answers whoever waits for a write that is not in the log.
+    /// Answers the requests that wait for a refused write.
     pub(super) fn fail(self, desk: &mut Desk<Self, TimerKey>, error: TransactionError) {
         for (origin, reply) in self.answers {
             desk.reply(origin, reply.failed(error).into());
@@ -200,15 +202,15 @@ pub(super) struct Transaction {
     pub(super) id: String,
     /// Its partition of the transactions topic.
     pub(super) partition: TopicPartition,
-    /// What the log says once everything is written.
+    /// The log's state once all writes are durable.
     pub(super) stored: Stored,
     /// The epoch before the last bump that its producer asked for.
     pub(super) before: Option<ProducerEpoch>,
-    /// Writes on their way, and what was said before each.
+    /// Writes in flight, each with the state before it.
     writes: VecDeque<(WriteId, Stored)>,
-    /// Partitions that do not know yet how the transaction ended, and whether they are being told.
+    /// Partitions without a marker yet, and whether theirs is in flight.
     pub(super) unmarked: BTreeMap<NamedPartition, IsTold>,
-    /// Partitions that get in with the next record.
+    /// Partitions that the next record adds.
     pub(super) joining: Vec<Joining>,
     /// Requests that wait until all partitions know how the transaction ended.
     pub(super) waiting: VecDeque<Waiting>,
@@ -217,7 +219,7 @@ pub(super) struct Transaction {
     pub(super) retry: Deadline,
 }
 
-/// Whether a partition is being told of an outcome.
+/// The state of a partition's marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum IsTold {
     /// Its marker was asked for.
@@ -243,12 +245,12 @@ impl Transaction {
         }
     }
 
-    /// Whether the log says everything that is known.
+    /// Whether the whole state is durable.
     pub(super) fn is_settled(&self) -> bool {
         self.writes.is_empty()
     }
 
-    /// Whether nobody uses it now.
+    /// Whether it is unused.
     pub(super) fn is_idle(&self) -> bool {
         let is_over = match self.stored.phase {
             Phase::Empty | Phase::CompleteCommit | Phase::CompleteAbort => true,
@@ -257,7 +259,7 @@ impl Transaction {
         is_over && self.is_settled() && self.waiting.is_empty()
     }
 
-    /// Changes what is known and writes it down.
+    /// Changes the state and writes it to the log.
     pub(super) fn write(
         &mut self,
         desk: &mut Desk<Then, TimerKey>,
@@ -295,7 +297,7 @@ impl Transaction {
         while self.writes.pop_front_if(|(one, _)| *one <= write).is_some() {}
     }
 
-    /// A write was refused: what it changed is as it was, unless a later write said it again.
+    /// Rolls back a refused write, unless a later write includes its change.
     pub(super) fn not_written(&mut self, write: WriteId) {
         let Some(at) = self.writes.iter().position(|(one, _)| *one == write) else {
             return;
@@ -309,7 +311,7 @@ impl Transaction {
         }
     }
 
-    /// Sets when the transaction has lasted too long, or the id was idle for too long.
+    /// Arms the transaction timeout or the id's expiry.
     pub(super) fn arm(
         &mut self,
         desk: &mut Desk<Then, TimerKey>,
@@ -319,7 +321,7 @@ impl Transaction {
         self.arm_after(Duration::ZERO, desk, now, config);
     }
 
-    /// As [`Self::arm`], but not before so long has passed.
+    /// Like [`Self::arm`], with a minimum delay.
     pub(super) fn arm_after(
         &mut self,
         least: Duration,
@@ -352,7 +354,7 @@ impl Transaction {
             .has_passed(&mut self.clock, wake_up, now.instant)
     }
 
-    /// It leaves memory: whoever waits is answered, its deadlines are gone.
+    /// Answers its waiters and removes its timers before it is dropped.
     pub(super) fn abandon(mut self, desk: &mut Desk<Then, TimerKey>) {
         let id = || self.id.clone();
         desk.timers.disarm(&mut self.clock, TimerKey::Clock(id()));

@@ -180,7 +180,7 @@ impl Bench {
         self.run();
     }
 
-    /// What stalled goes on.
+    /// Resumes the stalled writes.
     pub(super) fn release(&mut self) {
         self.disk = Disk::Works;
         for (write, records) in std::mem::take(&mut self.held) {

@@ -1,4 +1,4 @@
-//! Heap allocations of a shard that is warm, per so many requests.
+//! Heap allocations of a warm shard over many requests.
 //!
 //! Owns: the ratchet of allocations in `Shard::handle` and `Shard::poll_output`.
 //! Never: counts what the test or the disk in memory allocates.
@@ -13,38 +13,41 @@ use crate::append::{now_ms, rig_with};
 use crate::ask::{append, fetch, large_batch};
 use crate::rig::Rig;
 
-/// Requests before anything is counted: buffers have grown to what they need.
+/// Requests before anything is counted: buffers have grown to their final size.
 const WARM: usize = 20_000;
 
-/// Appends that are counted: many flushes, so that it does not matter where in a tail or a file the count begins.
+/// Appends that are counted: many flushes, so that it does not matter where in a write buffer or a
+/// file the count begins.
 const COUNTED: usize = 10_000;
 
-/// Appends of 1 KiB, each durable before the next, in segments of 1 MiB. What is left belongs to changes of segment,
-/// nine for each, and to new manifest files, not to requests.
+/// Appends of 1 KiB, each durable before the next, in segments of 1 MiB. The remaining allocations
+/// belong to changes of segment, nine for each, and to new manifest files, not to requests.
 const APPENDS_MAX: u64 = 119;
 
-/// Changes of segment among them at least.
+/// Minimum number of segment changes among them.
 const CHANGES_MIN: u64 = 9;
 
-/// Of ten thousand appends of 1 KiB so many at least need nothing but the journal: a tail is flushed at 256 KiB.
+/// At least this many of 10,000 appends of 1 KiB touch only the journal: a write buffer is flushed
+/// at 256 KiB.
 const ORDINARY_MIN: usize = 9_880;
 
-/// Groups that they are cut into at least.
+/// Minimum number of groups that they form.
 const GROUPS_MIN: u64 = 40;
 
-/// Of these groups so many at least come with no new file, of a journal or manifest that is full.
+/// Minimum number of these groups that need no new journal or manifest file.
 const QUIET_GROUPS_MIN: u64 = 40;
 
-/// Appends that stay in one segment. What is left are names and contents of new manifest files.
+/// Appends that stay in one segment. The remaining allocations are names and contents of new
+/// manifest files.
 const INSIDE_MAX: u64 = 21;
 
 /// Partitions of the test with many: their timers fill several nodes of a tree.
 const PARTITIONS: usize = 40;
 
-/// Of five thousand appends to them so many at least: the age of a tail writes it to its segment.
+/// The minimum among 5,000 appends to them; the others flush a write buffer by age.
 const UNTIMED_MIN: usize = 4_700;
 
-/// What one append cost, and what the disk saw of it.
+/// The allocations and disk operations of one append.
 struct Seen {
     allocations: u64,
     beside_journal: u64,
@@ -54,7 +57,7 @@ struct Seen {
 }
 
 impl Seen {
-    /// What came since `before`.
+    /// The difference from `before`.
     fn since(&self, before: &Self) -> Self {
         Self {
             allocations: self.allocations - before.allocations,
@@ -107,10 +110,11 @@ fn a_change_of_segment_allocates_little() {
 /// Rounds of a test in which several appends come at once: before anything is counted, and counted.
 const ROUNDS: (usize, usize) = (300, 300);
 
-/// Groups of large batches that need no new file: what is left is room for the index of a segment that was extended.
+/// Groups of large batches that need no new file: the remaining allocations are for the index of a
+/// segment that was extended.
 const LARGE_MAX: u64 = 1;
 
-/// Appends `count` batches of so many bytes in every round; shows the rounds that are counted.
+/// Appends `count` batches of the given size in every round; shows the rounds that are counted.
 fn append_together(count: usize, bytes: usize, mut look: impl FnMut(&Seen)) {
     let mut rig = rig_with(&[]);
     for number in 0..ROUNDS.0 + ROUNDS.1 {
@@ -131,7 +135,7 @@ fn append_together(count: usize, bytes: usize, mut look: impl FnMut(&Seen)) {
     }
 }
 
-/// Eleven batches and what stands before them: more pieces than a list has places for by itself.
+/// Eleven batches and their headers exceed the inline capacity of a piece list.
 #[test]
 fn a_journal_group_of_several_batches_allocates_nothing() {
     let mut ordinary = 0;
@@ -170,7 +174,8 @@ fn an_append_that_only_goes_to_the_journal_allocates_nothing() {
     assert!(ordinary >= ORDINARY_MIN, "{ordinary} ordinary appends");
 }
 
-/// Cut from the tail, written, settled and witnessed in the journal, moved to the cache and the index.
+/// Cut from the write buffer, written, settled and marked durable in the journal, moved to the
+/// cache and the index.
 #[test]
 fn a_group_that_goes_to_the_segment_of_the_one_before_allocates_nothing() {
     let (mut groups, mut quiet, mut spent) = (0, 0, 0);
@@ -190,7 +195,7 @@ fn a_group_that_goes_to_the_segment_of_the_one_before_allocates_nothing() {
     assert!(spent <= INSIDE_MAX, "{spent}, at most {INSIDE_MAX}");
 }
 
-/// Timers of so many partitions come and go with every append.
+/// Timers of many partitions come and go with every append.
 #[test]
 fn a_memory_durable_append_that_needs_no_segment_allocates_nothing() {
     let configs = [("rapidmq.durability", "memory")];

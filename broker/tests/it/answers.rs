@@ -1,6 +1,6 @@
 //! Random histories of every kind of command: each is answered once, whatever happens around it.
 //!
-//! Owns: who asked and was not answered yet.
+//! Owns: the unanswered commands.
 //! Never: judges what an answer says; the other modules do.
 //! Invariants: the same seed gives the same history.
 //! Source: docs/design/runtime.md#contracts (one reply per command); docs/design/kafka.md#produce, docs/design/kafka.md#fetch,
@@ -246,7 +246,7 @@ impl History {
                 let [incarnation, ..] = self.prng.bytes16();
                 bump_epochs(&mut self.rig, incarnation);
             }
-            // What was read before must come from the device again.
+            // Earlier reads must hit the disk again.
             7 => self.restart(),
             8 => self.rig.disk.free = (1 << 20) << (20 * self.prng.below(2)),
             9 => self.rig.disk.is_unreadable = self.prng.chance(1, 3),
@@ -280,7 +280,7 @@ impl History {
         assert!(!is_loading, "a load never ends");
     }
 
-    /// After an orderly stop nobody waits.
+    /// After an orderly stop no request waits.
     fn stop(&mut self) {
         self.collect();
         if self.prng.chance(1, 2) {

@@ -68,7 +68,7 @@ pub(crate) fn sequenced(
     builder.build()
 }
 
-/// An append whose header is believed.
+/// An append whose header is trusted.
 pub(crate) fn append(topic: &str, batch: BytesMut) -> Append {
     let info = BatchInfo::parse(&batch).unwrap();
     Append {

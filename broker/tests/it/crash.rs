@@ -1,4 +1,4 @@
-//! Random histories with crashes: what was acknowledged stays, in its place.
+//! Random histories with crashes: acknowledged records keep their offsets.
 //!
 //! Owns: a model of one partition and one group, compared with the shard after every crash.
 //! Never: depends on which of the unanswered requests survived.

@@ -1,8 +1,8 @@
 //! Carrying out a store's I/O against a disk in memory, at once or when the test allows it.
 //!
 //! Owns: open files, I/O that is held back.
-//! Never: loses or reorders what it carries out.
-//! Invariants: what is held back has not touched the disk.
+//! Never: loses or reorders I/O.
+//! Invariants: held I/O has not touched the disk.
 //! Source: ARCHITECTURE.md#invariants (A3).
 
 use std::collections::VecDeque;
@@ -19,7 +19,7 @@ pub(crate) enum Hold {
     Reads,
 }
 
-/// A disk in memory behind the store's alphabet.
+/// A disk in memory behind the store's I/O interface.
 #[derive(Debug)]
 pub(crate) struct TestDisk {
     pub(crate) files: MemoryDisk,
@@ -58,7 +58,7 @@ impl TestDisk {
         }
     }
 
-    /// The process ended: nothing is open, nothing is on its way.
+    /// The process ended: nothing is open, nothing is in flight.
     pub(crate) fn power_cycle(&mut self) {
         self.io = MemoryIo::default();
         self.held.clear();
@@ -85,7 +85,7 @@ impl TestDisk {
         held.into_iter().map(|io| self.execute(io)).collect()
     }
 
-    /// Power fails while everything that was held back is on its way.
+    /// Power fails while everything that was held back is in flight.
     pub(crate) fn lose_power(&mut self, prng: &mut Prng) {
         let held = std::mem::take(&mut self.held);
         self.io.lose_power(&mut self.files, held, prng);
@@ -95,7 +95,7 @@ impl TestDisk {
         self.held.len()
     }
 
-    /// Counts what tests ask for.
+    /// Updates the counters that tests read.
     fn note(&mut self, io: &Io) {
         let mut is_journal = false;
         match io {

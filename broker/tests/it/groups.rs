@@ -235,7 +235,7 @@ fn a_partition_of_commits_that_cannot_be_read_is_closed_and_said_so() {
     let origin = rig.send(commit(&closed, 6));
     let refused = Some(Err(GroupError::NotAvailable));
     assert_eq!(was_committed(&mut rig, origin), refused);
-    // A list without the groups of that partition would be a lie.
+    // A list without the groups of that partition would be incomplete.
     let reply = rig.ask(Command::Coordinator(CoordinatorCommand::ListGroups {
         shard: ShardId::new(0),
     }));

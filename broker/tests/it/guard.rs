@@ -186,7 +186,7 @@ fn a_revoked_right_is_gone_for_the_next_append_and_only_the_first_use_is_audited
 #[test]
 fn a_long_poll_gets_no_record_that_came_after_its_right_was_revoked() {
     let mut rig = as_anna([annas(Read, "t"), annas(Write, "t")].concat());
-    // The first one is judged, the second one takes the short way.
+    // The first one is authorized, the second one takes the fast path.
     let polls = [(); 2].map(|()| rig.send_fetch(fetch("t", 0), rig.deadline(10_000)));
     rig.commit(&MetadataCommand::DeleteAcls(annas(Read, "t")));
     rig.fill("t", 1);

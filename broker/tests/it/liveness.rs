@@ -1,4 +1,4 @@
-//! Tests that nobody waits for ever and nobody is misled: refused blocks, answers around a stop.
+//! Tests that no client waits for ever or is misled: refused blocks, answers around a stop.
 //!
 //! Owns: answers in rare states that clients act upon.
 //! Never: looks inside the shard.

@@ -24,7 +24,7 @@ fn describe(rig: &mut Rig, topics: TopicFilter) -> MetadataView {
     })))
 }
 
-/// As a producer asks: what is missing is to be created.
+/// Describes with auto-creation, as a producer does.
 fn describe_creating(rig: &mut Rig, topics: TopicFilter) -> MetadataView {
     view(rig.ask(Command::Topic(TopicCommand::Describe {
         topics,
@@ -67,7 +67,7 @@ fn a_control_core_that_says_nothing_of_its_quorum_is_not_waited_for_for_ever() {
         matches!(&reply, Some(Reply::Cluster(ClusterReply::Quorum(found))) if *found == timed_out),
         "{reply:?}"
     );
-    // An answer that comes later is for nobody.
+    // A late answer has no recipient.
     let proposal = rig.proposals.pop_front().unwrap();
     rig.settle(&proposal);
     assert!(rig.answer(origin).is_none());

@@ -1,7 +1,7 @@
 //! Quotas through a whole shard: set, described, charged.
 //!
-//! Owns: what becomes of topics whose client is in debt.
-//! Never: makes anybody wait; sessions do.
+//! Owns: topic changes by clients that are over quota.
+//! Never: throttles a client; sessions do.
 //! Invariants: time stands still unless a test says otherwise.
 //! Source: KIP-546, KIP-599; ADR-0020.
 
@@ -34,7 +34,7 @@ fn charged(overdraft: Overdraft, command: TopicCommand) -> Command {
     })
 }
 
-/// Outcomes of a request that creates topics with so many partitions.
+/// Outcomes of a request that creates topics with these partition counts.
 fn create(
     rig: &mut Rig,
     overdraft: Overdraft,
@@ -61,14 +61,14 @@ fn create(
 fn topics_are_made_until_one_of_them_exhausts_the_quota() {
     let mut rig = Rig::new();
     let exceeded = || Err(MetadataError::QuotaExceeded);
-    // Eleven seconds were saved up; what is left may be overdrawn once.
+    // The bucket holds eleven seconds of credit and may be overdrawn once.
     let made = create(
         &mut rig,
         Overdraft::Refused,
         &[("a", 10), ("b", 10), ("c", 1)],
     );
     assert_eq!(made, [Ok(()), Ok(()), exceeded()]);
-    // What could not be made anyway is refused for that reason, and costs nothing.
+    // An invalid topic is refused with its own error and is not charged.
     let made = create(&mut rig, Overdraft::Refused, &[("a", 1)]);
     assert_eq!(made, [Err(MetadataError::TopicExists("a".to_owned()))]);
     rig.pass(Duration::from_millis(8_990));

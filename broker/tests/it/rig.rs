@@ -1,6 +1,6 @@
 //! One shard with everything around it: disk, control core, clock, clients.
 //!
-//! Owns: [`Rig`], the pump that carries out what the shard wants.
+//! Owns: [`Rig`], the pump that carries out the shard's outputs.
 //! Never: judges; tests do.
 //! Invariants: when a call returns, everything that could happen without time or a release has happened.
 //! Source: docs/design/runtime.md#contracts.
@@ -43,7 +43,7 @@ pub(crate) struct Rig {
     pub(crate) image: Arc<Image>,
     pub(crate) config: Arc<BrokerConfig>,
     pub(crate) quorum: Quorum,
-    /// Proposals that nobody answered.
+    /// Unanswered proposals.
     pub(crate) proposals: VecDeque<Proposal>,
     pub(crate) replies: Vec<(Origin, Reply)>,
     pub(crate) applied: Vec<MetaIndex>,
@@ -61,7 +61,7 @@ impl Rig {
         Self::with(BrokerConfig::default())
     }
 
-    /// One of two shards; the other is missed by nobody.
+    /// One of two shards; the tests do not need the other.
     pub(crate) fn of_two_shards() -> Self {
         Self::build(BrokerConfig::default(), 2)
     }
@@ -111,14 +111,14 @@ impl Rig {
         rig
     }
 
-    /// What the shard counted.
+    /// The shard's metrics.
     pub(crate) fn meters(&self) -> CoreMeters {
         let mut meters = CoreMeters::default();
         self.shard.show_meters(&mut meters);
         meters
     }
 
-    /// The process dies and starts again from what the disk has.
+    /// The process dies and starts again from the disk.
     pub(crate) fn restart(&mut self) {
         self.restart_with(Hold::Nothing);
     }
@@ -209,7 +209,7 @@ impl Rig {
         answered
     }
 
-    /// Carries out what was held back.
+    /// Runs the held I/O.
     pub(crate) fn release(&mut self) {
         for (id, outcome) in self.disk.release() {
             self.feed(Input::Io { id, outcome });
@@ -237,14 +237,14 @@ impl Rig {
         self.now.instant.after(Duration::from_millis(millis))
     }
 
-    /// Commits a metadata command of somebody else.
+    /// Commits a metadata command from another proposer.
     pub(crate) fn commit(&mut self, command: &MetadataCommand) -> MetadataResult {
         let result = self.apply(command);
         self.run();
         result
     }
 
-    /// The metadata are others from now on, whatever commands could have made them so.
+    /// Replaces the image, even with one that no command could produce.
     pub(crate) fn replace_image(&mut self, image: Arc<Image>, change: Change) {
         let index = MetaIndex::new(self.image.index().get() + 1);
         self.image = Arc::clone(&image);
@@ -389,7 +389,7 @@ impl Rig {
     }
 }
 
-/// What the control core says of its quorum.
+/// The control core's view of its quorum.
 pub(crate) fn quorum_view() -> QuorumView {
     let member = QuorumMember {
         broker: BrokerId::new(1),

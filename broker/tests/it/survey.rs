@@ -1,6 +1,6 @@
 //! Surveys: many partitions and groups, a piece at a time.
 //!
-//! Owns: what rows say, and that pieces of any size add up to the whole.
+//! Owns: the rows' contents, and that pages of any size add up to the whole.
 //! Never: part of the product.
 //! Invariants: none.
 //! Source: docs/design/gateway.md#meters.

@@ -27,7 +27,7 @@ use crate::rig::Rig;
 const ID: &str = "payments";
 const GROUP: &str = "g";
 
-/// A broker with a topic `t`, on which somebody looked for the coordinator of a transaction.
+/// A broker with a topic `t`, on which a client looked for the coordinator of a transaction.
 fn rig() -> Rig {
     let mut rig = Rig::new();
     rig.create("t", &[]);
@@ -135,7 +135,7 @@ fn commit_offset(rig: &mut Rig, producer: Identity, offset: u64) -> Result<(), G
     results.remove(0).2
 }
 
-/// Who asks for an offset.
+/// The kind of consumer that fetches an offset.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reader {
     Careless,
@@ -165,7 +165,7 @@ fn readers_of_committed_records_wait_for_the_end_and_skip_what_was_aborted() {
     let first = begin(&mut rig);
     assert_eq!(write(&mut rig, first, 0), Ok(0));
     assert_eq!(rig.fill("t", 1), 1);
-    // Records behind an open transaction wait with it, whoever wrote them.
+    // Records after an open transaction stay hidden, from any producer.
     assert_eq!(read(&mut rig), [0; 0]);
     assert_eq!(rig.read("t", 0).len(), 2);
     let until = rig.deadline(60_000);
@@ -230,7 +230,7 @@ fn a_record_that_comes_after_the_end_of_its_transaction_is_refused() {
     write(&mut rig, me, 0).unwrap();
     end(&mut rig, me, Wanted::Abort).unwrap();
     assert_eq!(write(&mut rig, me, 1), Err(AppendError::ProducerFenced));
-    // On a partition that knows nothing of the producer the coordinator's word counts.
+    // If the partition does not know the producer, the coordinator decides.
     rig.create("other", &[]);
     let time = rig.now.wall.as_millis();
     let writer = BatchProducer {

@@ -80,8 +80,8 @@ const ALTER_QUOTAS: RecordKind = RecordKind {
 /// Encodes a command.
 ///
 /// # Errors
-/// [`DecodeError::TooLong`] and the like: what was encoded would be refused when read back, because a
-/// bound is exceeded. Nothing may be proposed then.
+/// [`DecodeError::TooLong`] and the like: the encoded command would be refused when read back,
+/// because a bound is exceeded. Nothing may be proposed then.
 pub fn encode_command(command: &MetadataCommand) -> Result<Bytes, DecodeError> {
     let mut out = Writer::new();
     put_command(&mut out, command);

@@ -1,7 +1,7 @@
 //! Bytes of the quotas of one entity, in commands and in snapshots.
 //!
 //! Owns: the numbers of quotas and of kinds of entities.
-//! Never: accepts a quota twice, or a limit that is none.
+//! Never: accepts a quota twice, or an invalid limit.
 //! Invariants: a number keeps its meaning for ever.
 //! Source: docs/design/metadata.md#life-cycle, docs/format.md#versions.
 
@@ -24,7 +24,7 @@ pub(super) fn put(out: &mut Writer, setting: &QuotaSetting) {
     }
     put_list(out, &setting.values, |out, (quota, rate)| {
         out.u8(number(*quota));
-        // Zero is no limit: it removes one.
+        // Zero is not a valid limit, so it encodes a removal.
         out.u64(rate.map_or(0, |rate| rate.get().to_bits()));
     });
 }

@@ -320,7 +320,7 @@ fn take_partition(from: &mut Reader<'_>) -> Result<PartitionState, DecodeError> 
     })
 }
 
-/// What `Image` takes for granted of a topic that is put in.
+/// Checks the conditions that `Image` assumes of an inserted topic.
 fn check_topic(image: &Image, topic: &TopicState) -> Result<(), DecodeError> {
     let assignment: Vec<_> = topic
         .partitions

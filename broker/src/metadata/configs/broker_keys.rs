@@ -84,7 +84,7 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::broker("transactional.id.expiration.ms", Int, Some("604800000"), "How long an idle transactional id is remembered, milliseconds.").checked(Check::int_from(1)).stored(),
 ];
 
-/// The value of a key that [`BrokerConfig`] holds as a field: the value the broker acts by.
+/// The value of a key that [`BrokerConfig`] holds as a field: the effective value.
 #[must_use]
 pub fn field(config: &BrokerConfig, name: &str) -> Option<std::string::String> {
     Some(match name {

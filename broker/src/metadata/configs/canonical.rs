@@ -1,8 +1,8 @@
-//! How a value is shown, however it was written.
+//! Canonical forms of config values.
 //!
 //! Owns: the one form of every value of a type: `true` for `True`, `5` for ` +05`, `0.5` for `.50`.
-//! Never: changes what is stored: what was written once is shown right, too.
-//! Invariants: what passed its check has the same meaning in its canonical form.
+//! Never: changes stored values, so older values are displayed correctly too.
+//! Invariants: a valid value has the same meaning in its canonical form.
 //! Source: Apache Kafka's `ConfigDef.parseType` and `convertToString`; Java's `Double.toString`.
 
 use api::metadata::ConfigType;
@@ -10,7 +10,7 @@ use api::metadata::ConfigType;
 use super::KeyDef;
 use super::check::{Check, boolean, double, trimmed};
 
-/// The value as Kafka shows it; as it is if it is none of its type.
+/// The value as Kafka shows it; unchanged if it does not parse as its type.
 #[must_use]
 pub fn canonical(def: &KeyDef, value: &str) -> String {
     let plain = trimmed(value);

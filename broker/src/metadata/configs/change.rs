@@ -16,8 +16,9 @@ use super::{broker_key, topic_key};
 /// Values set on one resource; the catalogue has fewer keys, so only a broken proposer meets it.
 pub const VALUES_MAX: usize = 1_000;
 
-/// What a list is appended to where the resource sets nothing itself: the cluster-wide value, or the default.
-/// A static value of the proposing broker is turned into a `Set` by `plan`: other brokers may not have it.
+/// The base for appending to a list that the resource does not set: the cluster-wide value, or the
+/// default. A static value of the proposing broker is turned into a `Set` by `plan`: other brokers
+/// may not have it.
 #[must_use]
 pub fn list_base(image: &Image, key: &str) -> String {
     let dynamic = image.broker_configs(None);
@@ -36,7 +37,7 @@ pub fn list_base(image: &Image, key: &str) -> String {
         .unwrap_or_default()
 }
 
-/// The values after a change; `base` gives what an unset list starts from.
+/// The values after a change; `base` gives the initial value of an unset list.
 ///
 /// # Errors
 /// [`MetadataError::InvalidRequest`]: a value is missing. [`MetadataError::LimitReached`]: too many or too long.

@@ -54,7 +54,7 @@ impl Check {
         }
     }
 
-    /// At least `least`, at most what an `int` of Kafka holds.
+    /// From `least` to the maximum of a Java `int`.
     #[must_use]
     pub const fn int_from(least: i64) -> Self {
         Self::Range(least, i32::MAX as i64)
@@ -142,13 +142,13 @@ pub fn boolean(value: &str) -> Option<bool> {
     }
 }
 
-/// What Java's `trim` leaves of a value.
+/// Trims like Java's `trim`.
 #[must_use]
 pub fn trimmed(value: &str) -> &str {
     value.trim_matches(|c| c <= ' ')
 }
 
-/// Parses a number as Kafka does, which takes it for one of Java's: it may say that it is a float or a double.
+/// Parses a number in Java syntax, as Kafka does. A float or double suffix is allowed.
 #[must_use]
 pub fn double(value: &str) -> Option<f64> {
     let number = value.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(value);

@@ -99,7 +99,7 @@ fn topic_entry(lookup: Lookup<'_>, def: &'static KeyDef, overrides: &ConfigMap) 
     bare_entry(def, &lookup.topic_candidates(def, overrides))
 }
 
-// A default that no broker key gives has no other place to be named.
+// A default without a broker key has no synonym.
 fn bare_entry(def: &KeyDef, candidates: &[Candidate]) -> ConfigEntry {
     let mut entry = entry(def, candidates);
     if def.synonyms.is_empty() {
@@ -114,7 +114,7 @@ fn broker_entry(lookup: Lookup<'_>, def: &KeyDef) -> ConfigEntry {
     entry(def, &lookup.broker_candidates(def))
 }
 
-/// Only what is set: the cluster-wide resource has no defaults of its own.
+/// Lists only the keys that are set: the cluster-wide resource has no defaults of its own.
 fn cluster_entries(lookup: Lookup<'_>) -> impl Iterator<Item = ConfigEntry> {
     lookup
         .image

@@ -2,8 +2,8 @@
 //!
 //! Owns: the table.
 //! Never: resolves values.
-//! Invariants: sorted by name; names, types, defaults and bounds as in Apache Kafka 4.4. What a group does not set is the
-//! broker's.
+//! Invariants: sorted by name; names, types, defaults and bounds as in Apache Kafka 4.4. Unset keys
+//! use the broker's value.
 //! Source: docs/design/kafka.md#newer-protocols; KIP-848, KIP-932, KIP-1071.
 
 use api::metadata::ConfigType::{Boolean, Int, List, String};

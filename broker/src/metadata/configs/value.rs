@@ -16,7 +16,7 @@ use crate::config::BrokerConfig;
 /// Milliseconds of one hour.
 pub const MS_PER_HOUR: i64 = 3_600_000;
 
-/// One place that gives a key a value.
+/// One source of a key's value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
     /// The key there.
@@ -25,7 +25,7 @@ pub struct Candidate {
     pub value: String,
     /// Units of the asked key in one unit of `name`.
     pub factor: i64,
-    /// Which kind of place.
+    /// The kind of source.
     pub source: ConfigSource,
 }
 
@@ -52,13 +52,14 @@ pub struct Lookup<'a> {
 }
 
 impl Lookup<'_> {
-    /// Every place that gives a topic key a value, strongest first.
+    /// All sources of a topic key's value, strongest first.
     #[must_use]
     pub fn topic_candidates(&self, def: &'static KeyDef, overrides: &ConfigMap) -> Vec<Candidate> {
         self.candidates(def, overrides, ConfigSource::DynamicTopic)
     }
 
-    /// Every place that gives a key a value, strongest first: the resource itself, which is `own`, then its broker.
+    /// All sources of a key's value, strongest first: the resource itself, which is `own`, then its
+    /// broker.
     #[must_use]
     pub fn candidates(
         &self,
@@ -119,7 +120,7 @@ impl Lookup<'_> {
         found
     }
 
-    /// Every place that gives a broker key a value, strongest first.
+    /// All sources of a broker key's value, strongest first.
     #[must_use]
     pub fn broker_candidates(&self, def: &KeyDef) -> Vec<Candidate> {
         let mut found = Vec::new();
@@ -169,7 +170,7 @@ impl Lookup<'_> {
             .map_or_else(String::new, Candidate::scaled)
     }
 
-    /// Where clients are told to connect, as this broker registered it: the configuration may leave that to the broker.
+    /// The advertised address as registered. The configuration may leave it to be detected.
     fn address(&self, name: &str) -> Option<String> {
         let own = self.image.broker(self.config.broker)?;
         let (host, port) = (&own.endpoint.host, own.endpoint.port);
@@ -179,7 +180,7 @@ impl Lookup<'_> {
         })
     }
 
-    /// What the broker's configuration file or flags say.
+    /// The static value from the broker's file or flags.
     #[must_use]
     pub fn fixed(&self, name: &str) -> Option<&str> {
         let values = &self.config.static_values;

@@ -2,7 +2,7 @@
 //!
 //! Owns: which keys may be altered how, and rules between keys.
 //! Never: changes an image.
-//! Invariants: what passes leaves only legal values behind.
+//! Invariants: an accepted change leaves only valid values.
 //! Source: docs/design/kafka.md#configs, KIP-339.
 
 use api::audit::AUDIT_TOPIC;

@@ -23,7 +23,7 @@ fn subscription(name: &str) -> ConfigResource {
     ConfigResource::ClientMetrics(name.to_owned())
 }
 
-/// Sets what has a value, deletes the rest.
+/// Sets the keys that have a value and deletes the rest.
 fn change(resource: ConfigResource, changes: &[(&str, Option<&str>)]) -> ConfigChange {
     let changes = changes.iter().map(|(key, value)| {
         let op = value.map_or(ConfigOp::Delete, |_| ConfigOp::Set);

@@ -244,7 +244,7 @@ fn a_name_that_collides_with_an_earlier_one_of_the_request_is_refused() {
             Err(MetadataError::InvalidTopic(_))
         ));
     }
-    // What is refused for another reason stands in nobody's way.
+    // An element refused for another reason does not block others.
     let planned = plan(&["there.already", "x y", "x_y"]);
     assert!(planned[2].is_ok());
 }

@@ -1,7 +1,7 @@
-//! Tests of quotas: precedence, what may be set, what stays of it.
+//! Tests of quotas: precedence, validation and persistence.
 //!
 //! Owns: one table of all steps of precedence.
-//! Never: charges anybody.
+//! Never: charges a client.
 //! Invariants: as in the parent.
 //! Source: KIP-55, KIP-546, KIP-612; docs/design/security.md#limits.
 
@@ -45,7 +45,7 @@ pub(super) fn every_entity() -> Vec<QuotaSetting> {
             QuotaEntity::Address(named("10.0.0.7")),
             &[(Quota::Connections, Some(5.0))],
         ),
-        // Removes what is not there.
+        // Removes a quota that is not set.
         setting(QuotaEntity::User(named("bob")), &[(Quota::Produced, None)]),
     ]
 }

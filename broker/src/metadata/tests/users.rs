@@ -1,6 +1,6 @@
 //! Users and their credentials.
 //!
-//! Owns: what is refused, how a user comes and goes, that a snapshot has him.
+//! Owns: validation, creation, removal and snapshots of users.
 //! Never: part of the product.
 //! Invariants: no clocks, no I/O.
 //! Source: KIP-554.

@@ -85,7 +85,8 @@ pub(super) fn login(judge: &mut Judge<'_>, command: &mut LoginCommand) -> Ruling
     }
 }
 
-/// A connection outlives a change of its password, as in Kafka. A thief must not use it to make a new way in.
+/// A connection outlives a change of its password, as in Kafka. A thief must not use it to create
+/// new credentials.
 fn require_current_password(judge: &mut Judge<'_>) -> Result<(), Denied> {
     if has_old_password(judge.image, &judge.identity.principal) {
         let rule = "the password was changed after this login".to_owned();

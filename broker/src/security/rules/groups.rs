@@ -2,7 +2,8 @@
 //!
 //! Owns: the rules of groups and of coordinators.
 //! Never: shows a topic through a group to a caller who may not describe that topic (KAFKA-18813).
-//! Invariants: the transactional id is judged before the group, and the group before its topics, as in Kafka.
+//! Invariants: the transactional id is authorized before the group, and the group before its
+//! topics, as in Kafka.
 //! Source: docs/rights.md#what-each-api-needs.
 
 use std::sync::Arc;

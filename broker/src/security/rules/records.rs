@@ -2,7 +2,7 @@
 //!
 //! Owns: the rules of partitions, producer ids and transactional ids.
 //! Never: lets a transactional batch in without the right to its transactional id.
-//! Invariants: the transactional id is judged before the topics, as in Kafka.
+//! Invariants: the transactional id is authorized before the topics, as in Kafka.
 //! Source: docs/rights.md#what-each-api-needs; KIP-98, KIP-664, KIP-679.
 
 use std::collections::BTreeSet;

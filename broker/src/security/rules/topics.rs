@@ -2,7 +2,7 @@
 //!
 //! Owns: the rules of topics and configs.
 //! Never: refuses a whole request because of one element; writes the value of a broker config into the audit log (V6).
-//! Invariants: a list of everything leaves out what the caller may not describe.
+//! Invariants: a full listing omits resources that the caller may not describe.
 //! Source: docs/rights.md#what-each-api-needs; KIP-277, KIP-525.
 
 use api::access::Operation::{Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs};
@@ -114,7 +114,8 @@ fn describe(judge: &mut Judge<'_>, keys: &mut Vec<TopicKey>, auto_create: &mut b
     };
     let refused = Sifted::of(keys, |key| Some((key.clone(), Err(check(key).err()?))));
     Review::filter(move |judge, reply| {
-        // Clients ask for missing topics again and again. Only the topics that came to be are events.
+        // Clients ask for missing topics again and again. Only the topics that were created are
+        // audited.
         for name in wanted {
             if judge.image.topic_by_name(&name).is_some() {
                 judge.note(

@@ -60,7 +60,7 @@ fn each_transaction_has_an_epoch_if_partitions_join_with_their_first_record() {
     assert_eq!(bench.ask(join(Implicit, first, part("orders", 0))), DONE);
     assert_eq!(bench.ask(end(Implicit, first, Wanted::Commit)), is(second));
     assert_eq!(bench.markings[0].producer, second);
-    // The answer was lost: the same request again has the same one.
+    // The response was lost; a retry gets the same one.
     let again = bench.send(end(Implicit, first, Wanted::Commit));
     bench.mark_all();
     assert_eq!(bench.answer(again), Some(is(second)));
@@ -148,7 +148,7 @@ fn a_producer_that_recovers_says_who_it_was_and_a_zombie_does_not_get_in() {
     bench.ask(begin(None));
     bench.ask(add(first, &[part("orders", 0)]));
     let again = bench.send(begin(Some(first)));
-    // The partitions take long: it is told to come back.
+    // The markers are slow, so the client is told to retry.
     bench.pass(Duration::from_secs(2));
     assert_eq!(
         bench.answer(again),
@@ -345,7 +345,7 @@ fn a_marker_that_is_refused_is_asked_for_again_and_a_deleted_topic_needs_none() 
     assert!(bench.markings.is_empty());
     bench.pass(Duration::from_millis(100));
     assert_eq!(bench.markings, [full]);
-    // Whoever waits for it is told to come back after a while.
+    // A waiting request is told to retry after a while.
     bench.pass(Duration::from_secs(1));
     assert_eq!(bench.answer(waiting), Some(no(Ending)));
     bench.mark_all();
