@@ -1,4 +1,4 @@
-//! Composition of the broker: what is started in which order, and stopped in which.
+//! Composition of the broker: the order of startup and shutdown.
 //!
 //! Owns: [`ServeConfig`], [`serve`], the exit code.
 //! Never: holds logic of a component, reads a configuration file or the environment.
@@ -58,7 +58,7 @@ use signals::StopSignals;
 /// How long the data cores may take for an orderly stop; the whole stays below ten seconds.
 const STOP_MAX: Duration = Duration::from_secs(8);
 
-/// Everything `serve` needs to know; validated by whoever fills it in.
+/// The settings of `serve`, validated by the caller.
 #[derive(Clone, Debug)]
 pub(crate) struct ServeConfig {
     /// Directory that holds all data.
@@ -89,7 +89,7 @@ pub(crate) struct ServeConfig {
     pub(crate) cores_if_new: u16,
     /// Pin core n to CPU n.
     pub(crate) pin_cores: bool,
-    /// File that tells whoever started the broker where it serves.
+    /// File that tells the parent process the broker's addresses.
     pub(crate) ready_file: Option<PathBuf>,
     /// How long a core polls after its last work before it sleeps.
     pub(crate) busy_poll: Duration,
@@ -99,11 +99,11 @@ pub(crate) struct ServeConfig {
     pub(crate) kafka: KafkaConfig,
     /// Bytes of one journal file, multiple of 4096.
     pub(crate) journal_bytes: u64,
-    /// Bytes per core of records that wait in memory for their segment; a share of the machine's memory if `None`.
+    /// Write buffer bytes per core; a share of the machine's memory if `None`.
     pub(crate) tail_bytes_max: Option<usize>,
     /// Bytes per core of the read cache.
     pub(crate) cache_bytes_max: usize,
-    /// How long a write may be on its way before the disk counts as failed.
+    /// How long a write may be in flight before the disk counts as failed.
     pub(crate) stall_fence: Duration,
     /// Bytes of the ballast file at most; none if zero.
     pub(crate) ballast_bytes_max: u64,
@@ -151,7 +151,7 @@ pub(crate) enum BootError {
     /// The data directory is not ours, damaged, or for other settings.
     #[error(transparent)]
     Directory(#[from] directory::DirectoryError),
-    /// The machine, or what this process may have of it, does not suffice.
+    /// The machine or the process's resource limits are insufficient.
     #[error(transparent)]
     Machine(#[from] MachineError),
     /// A core's data could not be recovered.
@@ -160,7 +160,7 @@ pub(crate) enum BootError {
     /// The listener cannot be had.
     #[error(transparent)]
     Listen(#[from] ListenError),
-    /// Somebody else has the port of the gateway.
+    /// The gateway's port is in use.
     #[error("HTTP: {0}")]
     Http(#[source] ListenError),
     /// The control core did not start.
@@ -169,15 +169,15 @@ pub(crate) enum BootError {
     /// A data core did not start.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// The file that tells where the broker serves cannot be written.
+    /// The ready file cannot be written.
     #[error(transparent)]
     Ready(#[from] ReadyError),
     /// A system resource is missing.
     #[error("{what}: {source}")]
     System {
-        /// What was wanted.
+        /// The resource.
         what: &'static str,
-        /// What the system said.
+        /// The system error.
         #[source]
         source: std::io::Error,
     },
@@ -197,7 +197,7 @@ pub(crate) struct Serving {
     pub(crate) kafka: SocketAddr,
     /// Where it answers HTTP, if it does.
     pub(crate) http: Option<SocketAddr>,
-    /// What its clients are told.
+    /// The advertised address.
     pub(crate) advertised: Advertised,
     /// Every Kafka listener, the one above first.
     pub(crate) listeners: Vec<Bound>,
@@ -235,14 +235,15 @@ pub(crate) fn serve(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Resul
         gateway.begin_stop();
     }
     running.stop()?;
-    // Until here it said that a stop is under way.
+    // The gateway reported "stopping" up to this point.
     drop(gateway);
     drop(lock);
     tracing::info!("stopped");
     Ok(published?)
 }
 
-/// Waits for a signal to stop, and tells the supervisor meanwhile that all is well, while it is.
+/// Waits for a stop signal. Meanwhile it feeds the supervisor's watchdog while the broker is
+/// healthy.
 fn attend(
     config: &ServeConfig,
     signals: &StopSignals,
@@ -260,7 +261,7 @@ fn attend(
     }
 }
 
-/// Everything that runs.
+/// The running components.
 #[derive(Debug)]
 struct Broker {
     control: ControlHandle,
@@ -268,7 +269,7 @@ struct Broker {
 }
 
 impl Broker {
-    /// Data cores first: they may still propose and apply while they write what they have.
+    /// Data cores first: they may still propose and apply while they flush.
     fn stop(self) -> Result<(), BootError> {
         self.cores.begin_stop();
         let is_orderly = self.cores.join(STOP_MAX);
@@ -281,7 +282,7 @@ impl Broker {
     }
 }
 
-/// The settings of the core, with what only the data directory knows.
+/// The settings of the core, completed from the data directory.
 fn broker_config(config: &ServeConfig, directory: &Directory) -> Result<BrokerConfig, BootError> {
     let mut broker = config.broker.clone();
     broker.cluster_id = directory.cluster_id();
@@ -348,7 +349,7 @@ fn start(
     })?;
     control.attach(cores.core_ports());
     watch_listeners(config, &all, &cores)?;
-    // Where a relative one is depends on the folder of the start, which nobody remembers later.
+    // A relative path depends on the working directory, which readers of the value do not know.
     let data = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     tracing::info!(kafka = %bound, cores = shards, data = %data.display(), "serving");
     if let Some(gateway) = gateway {
@@ -395,7 +396,7 @@ fn watch_listeners(config: &ServeConfig, all: &[Bound], cores: &Running) -> Resu
         .map_err(system("thread for certificates"))
 }
 
-/// Passes each new image to those that follow the metadata beside the cores.
+/// Passes each new image to its users outside the data cores.
 fn on_image(config: &ServeConfig, state: Arc<::gateway::State>) -> control::ImageFn {
     let password = first_user::PasswordFile::new(&config.data_dir);
     let subscriptions = Arc::clone(&config.kafka.subscriptions);
@@ -464,7 +465,7 @@ fn cores(
     Ok(cores)
 }
 
-/// What each core has of the machine.
+/// Each core's share of the machine.
 struct Share {
     tail_bytes: usize,
     open_files: usize,

@@ -87,50 +87,50 @@ enum Verb {
     /// List, describe and abort transactions.
     #[command(subcommand)]
     Txn(txn::Verb),
-    /// Limit what users, client ids and addresses may have of a broker.
+    /// Limit the resources that users, client ids and addresses may use.
     #[command(subcommand)]
     Quota(quota::Verb),
-    /// Measure a broker under load: rate, latency percentiles, what it bears.
+    /// Measure a broker under load: rate, latency percentiles, capacity.
     #[command(subcommand)]
     Bench(bench::Verb),
     /// Verify the data directory of a stopped broker.
     Check(check::Check),
-    /// Look at this machine: kernel, io_uring, memlock, O_DIRECT, flush latency.
+    /// Check this machine: kernel, io_uring, memlock, O_DIRECT, flush latency.
     Doctor(doctor::Doctor),
-    /// Show configuration keys, what a broker runs with, and whether a file is right.
+    /// List configuration keys, show a broker's configuration, or check a file.
     #[command(subcommand)]
     Config(configuration::Verb),
-    /// Find records by what is in them.
+    /// Find records by their content.
     Search(search::Search),
     /// Watch a broker: traffic, latency, busy topics, groups that are behind.
     Top(top::Top),
-    /// Look through topics and records in the terminal.
+    /// Browse topics and records in the terminal.
     Explore(explore::Explore),
-    /// Show what is wrong, and silence it.
+    /// List and silence alerts.
     #[command(subcommand)]
     Alert(alert::Verb),
-    /// Give roles to users, and take them away.
+    /// Grant and revoke roles.
     #[command(subcommand)]
     Role(role::Verb),
     /// Allow and deny operations, and ask why one is allowed.
     #[command(subcommand)]
     Acl(acl::Verb),
-    /// Show who did what, and verify that the record is intact.
+    /// Query the audit log and verify that it is intact.
     #[command(subcommand)]
     Audit(audit::Verb),
-    /// Make, list and delete those who log in.
+    /// Create, list and delete users.
     #[command(subcommand)]
     User(user::Verb),
     /// Make certificates to try TLS with.
     #[command(subcommand)]
     Certs(certs::Verb),
-    /// Make, list and revoke access tokens for scripts.
+    /// Create, list and revoke access tokens for scripts.
     #[command(subcommand)]
     Token(token::Verb),
     /// Name clusters and choose one.
     #[command(subcommand)]
     Context(context::Verb),
-    /// Print what a shell reads to complete verbs and flags.
+    /// Print a shell completion script.
     Completions(manual::Completions),
     /// Write manual pages into a folder.
     Man(manual::Manual),
@@ -157,7 +157,7 @@ pub(crate) fn parse() -> Cli {
     Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }
 
-/// Runs what the command line asks for, and says why it failed if it did.
+/// Runs the command and prints any failure.
 pub(crate) fn run(cli: &Cli) -> ExitCode {
     let Err(failure) = carry_out(cli).and_then(|()| output::finish()) else {
         return ExitCode::SUCCESS;
@@ -223,13 +223,13 @@ fn password_in(file: &PathBuf) -> Result<String, Failure> {
     }
 }
 
-/// How a verb shows who it is, and checks who answers.
+/// TLS and login flags.
 #[derive(Debug, Args)]
 pub(crate) struct Credentials {
-    /// Certificate authority of the brokers (PEM): they are spoken to with TLS.
+    /// Certificate authority of the brokers (PEM); enables TLS.
     #[arg(long, env = "RAPIDMQ_AUTHORITY", value_name = "FILE")]
     authority: Option<PathBuf>,
-    /// Certificate to show to the brokers, with its private key (PEM).
+    /// Client certificate with its private key (PEM).
     #[arg(long, env = "RAPIDMQ_IDENTITY", value_name = "FILE")]
     identity: Option<PathBuf>,
     /// Name to log in with.
@@ -246,10 +246,10 @@ pub(crate) struct Credentials {
 }
 
 impl Credentials {
-    /// What these flags ask for, or else a context.
+    /// The credentials from these flags, or else from a context.
     ///
     /// # Errors
-    /// A file cannot be used, or one is named without what it belongs to.
+    /// A file cannot be used, or a flag lacks its companion flag.
     pub(crate) fn access(
         &self,
         (client_id, timeout): (&'static str, Duration),
@@ -317,12 +317,12 @@ impl Credentials {
 /// Flags of every verb that talks to a broker.
 #[derive(Debug, Args)]
 pub(crate) struct Remote {
-    /// Broker addresses, comma separated; those of the context without it, or 127.0.0.1:9092.
+    /// Broker addresses, comma separated; defaults to the context's, or 127.0.0.1:9092.
     #[arg(short = 'b', long, env = "RAPIDMQ_BOOTSTRAP", value_name = "HOST:PORT")]
     bootstrap: Option<String>,
     #[command(flatten)]
     credentials: Credentials,
-    /// Context to use this once.
+    /// Context to use for this command.
     #[arg(long, env = "RAPIDMQ_CONTEXT", value_name = "NAME")]
     context: Option<String>,
     /// Give up after this time, for example 500ms, 30s.
@@ -376,7 +376,7 @@ impl Remote {
         })
     }
 
-    /// Whoever names an address means none of a context's files.
+    /// An explicit address uses none of a context's credential files.
     fn access(&self, timeout: Duration) -> Result<Access, Failure> {
         let known = match &self.bootstrap {
             Some(_) => None,
@@ -390,7 +390,7 @@ impl Remote {
         Chosen::of(self.context.as_deref())
     }
 
-    /// In a context marked production somebody says twice that he means it. Whoever names an address means that one.
+    /// Asks for confirmation in a production context, unless an address was given explicitly.
     ///
     /// # Errors
     /// He did not.

@@ -1,10 +1,10 @@
-//! The broker's own log: whoever has something to say hands it over, one thread writes it to standard error.
+//! The broker's log. Any thread queues lines, and one thread writes them to standard error.
 //!
 //! Owns: the form of log lines, the message of a panic, the flush before the process ends.
-//! Never: makes whoever logs wait, or ends the process because a line cannot be written; logs a client verb: those say
-//! what they have to say themselves.
-//! Invariants: text on a terminal, one JSON object a line elsewhere; lines that were lost are counted, and the count is
-//! said as soon as something can be said.
+//! Never: blocks the caller, or ends the process because a line cannot be written; logs for client
+//! verbs, which print their own output.
+//! Invariants: text on a terminal, one JSON object per line elsewhere; lost lines are counted and
+//! reported as soon as writing works again.
 //! Source: docs/design/interface.md#first-start.
 
 mod events;
@@ -28,13 +28,13 @@ use events::Recorder;
 use lines::Lines;
 use standard_error::StandardError;
 
-/// How long the end of the process waits for lines that are not written yet: nobody may be reading them.
+/// How long an exit waits for unwritten lines. The reader may be stalled.
 const FLUSH_MAX: Duration = Duration::from_millis(500);
 
-/// Levels if nobody chooses.
+/// The default levels.
 const LEVELS: LevelFilter = LevelFilter::INFO;
 
-/// The same for a developer at a terminal, who was told in other words that the broker serves.
+/// The default levels for `dev` on a terminal, where the banner replaces the startup lines.
 const LEVELS_OF_DEV: LevelFilter = LevelFilter::WARN;
 
 /// Variable that chooses levels, as `tracing` filters do.
@@ -49,7 +49,7 @@ enum Form {
     Json,
 }
 
-/// Whether somebody may be reading along.
+/// Whether the log goes to a terminal.
 pub(crate) fn is_on_terminal() -> bool {
     io::stderr().is_terminal()
 }
@@ -57,15 +57,15 @@ pub(crate) fn is_on_terminal() -> bool {
 /// Starts the log of a broker. A second start in one process changes nothing.
 ///
 /// # Errors
-/// There is no thread for it.
+/// The thread cannot be spawned.
 pub(crate) fn start() -> io::Result<()> {
     start_with(LEVELS)
 }
 
-/// As [`start`], for `dev`: on a terminal it says only what needs attention.
+/// As [`start`], for `dev`: on a terminal it logs only events that need attention.
 ///
 /// # Errors
-/// There is no thread for it.
+/// The thread cannot be spawned.
 pub(crate) fn start_for_dev() -> io::Result<()> {
     start_with(match is_on_terminal() {
         true => LEVELS_OF_DEV,
@@ -83,7 +83,7 @@ fn start_with(usual: LevelFilter) -> io::Result<()> {
     };
     let lines = Lines::start(StandardError, loss(form))?;
     let (written, misread) = levels(usual);
-    // Who looks at events over HTTP was not told in other words.
+    // Readers of events over HTTP have not seen the banner.
     let (kept, _) = levels(LEVELS);
     let writer = lines.clone();
     let recorder = EVENTS.get_or_init(Recorder::default).clone();
@@ -109,24 +109,24 @@ pub(crate) fn say(text: &str) -> bool {
     true
 }
 
-/// Waits until what was logged is written, for a moment at most. To be called before the process ends.
+/// Waits briefly for queued lines to be written. Call it before the process ends.
 pub(crate) fn flush() {
     if let Some(lines) = LOG.get() {
         lines.flush(FLUSH_MAX);
     }
 }
 
-/// What was logged since the last call, as data.
+/// The events logged since the last call.
 pub(crate) fn take_events() -> Vec<Event> {
     EVENTS.get().map_or_else(Vec::new, Recorder::take)
 }
 
-/// Lines that nobody will read.
+/// The number of dropped lines.
 pub(crate) fn lines_lost() -> u64 {
     LOG.get().map_or(0, Lines::lost)
 }
 
-/// The levels to log, and why they are not those that were asked for.
+/// The levels to log, and the reason if the requested ones were rejected.
 fn levels(usual: LevelFilter) -> (Targets, Option<String>) {
     let chosen = std::env::var_os(LEVELS_VARIABLE).unwrap_or_default();
     let usual = Targets::new().with_default(usual);
@@ -151,7 +151,7 @@ where
     let log = tracing_subscriber::registry().with(recorder);
     let lines = tracing_subscriber::fmt::layer()
         .with_writer(writer)
-        // They would go to standard error by a way that panics if it is gone.
+        // Internal errors would be printed by a path that panics if standard error is closed.
         .log_internal_errors(false);
     match form {
         Form::Text => Dispatch::new(log.with(lines.with_target(false).with_filter(levels))),
@@ -159,7 +159,7 @@ where
     }
 }
 
-/// Words the line that says how many were lost. It looks like any other but does not wait behind them.
+/// Formats the line that reports lost lines. It bypasses the queue.
 fn loss(form: Form) -> impl Fn(u64) -> Vec<u8> + Send + 'static {
     let (sender, receiver) = crossbeam_channel::unbounded();
     let writer = move || Kept(sender.clone());
@@ -176,7 +176,7 @@ fn loss(form: Form) -> impl Fn(u64) -> Vec<u8> + Send + 'static {
     }
 }
 
-/// As the ordinary message, but as a line of the log: writing to standard error here could take forever.
+/// Reports a panic through the log, because a direct write to standard error could block for ever.
 fn report_panic(info: &PanicHookInfo<'_>) {
     let thread = std::thread::current();
     let name = thread.name().unwrap_or("?");
@@ -189,7 +189,7 @@ fn report_panic(info: &PanicHookInfo<'_>) {
     flush();
 }
 
-/// Hands an event over to the thread that writes.
+/// Sends an event to the writer thread.
 struct Handing(Lines);
 
 impl Write for Handing {
@@ -203,7 +203,7 @@ impl Write for Handing {
     }
 }
 
-/// Gives an event back to whoever made it.
+/// Returns a formatted event to the caller.
 struct Kept(crossbeam_channel::Sender<Vec<u8>>);
 
 impl Write for Kept {

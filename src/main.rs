@@ -2,7 +2,7 @@
 //!
 //! Owns: the entry point.
 //! Never: holds logic; `cli`, `config` and `boot` do.
-//! Invariants: ends with the exit code of the failure, and says it on standard error if that takes it.
+//! Invariants: ends with the exit code of the failure, and prints it to standard error if possible.
 //! Source: docs/design/interface.md#conventions.
 
 mod boot;

@@ -2,7 +2,7 @@
 //!
 //! Owns: where randomness comes from; how a password is made and hashed; who may read the memory of this process.
 //! Never: keeps or prints a password.
-//! Invariants: whoever is sent a credential cannot log in with it.
+//! Invariants: the recipient of a credential cannot log in with it.
 //! Source: docs/design/security.md#authentication.
 
 use std::fs::File;
@@ -13,7 +13,7 @@ use bytes::Bytes;
 use crypto::scram::{Hash, ITERATIONS};
 use rustix::process::{DumpableBehavior, dumpable_behavior, set_dumpable_behavior};
 
-/// Characters of a password that we choose: none that is taken for another.
+/// The alphabet of generated passwords, without look-alike characters.
 const ALPHABET: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
 /// Their number: 100 bits.
 const PASSWORD_CHARS: usize = 20;
@@ -66,7 +66,7 @@ pub(crate) fn password() -> io::Result<String> {
     Ok(chars.collect())
 }
 
-/// What lets a user log in with this password, by every mechanism.
+/// The credentials for this password, for every mechanism.
 ///
 /// # Errors
 /// The system has no random device.

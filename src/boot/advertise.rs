@@ -1,8 +1,8 @@
 //! The address that clients are told to connect to.
 //!
-//! Owns: finding one where the listener's own means nothing to a client: it listens on every interface.
+//! Owns: detecting an address when the listener is bound to all interfaces.
 //! Never: sends anything, or resolves a name.
-//! Invariants: what was found and not configured is said in the log, with the reason.
+//! Invariants: a detected address is logged with the reason.
 //! Source: Kafka refuses to advertise 0.0.0.0 (`advertised.listeners`) and takes port 0 for the listener's port.
 
 use std::fs::read_to_string;
@@ -10,13 +10,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use crate::config::Endpoint;
 
-/// Addresses of no real machine (RFC 5737, RFC 3849): the way there is the one to everybody else.
+/// Addresses of no real machine (RFC 5737, RFC 3849): they are reached through the default route.
 const ANYWHERE: [IpAddr; 2] = [
     IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
     IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
 ];
 
-/// What clients are told.
+/// The advertised address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Advertised {
     /// Name or address, without brackets.
@@ -36,7 +36,8 @@ impl std::fmt::Display for Advertised {
     }
 }
 
-/// Host and port for the metadata, from what was configured, if anything, and the address that is bound.
+/// Host and port for the metadata, from the configured address, if any, and the address that is
+/// bound.
 pub(super) fn advertised(configured: Option<&Endpoint>, bound: SocketAddr) -> Advertised {
     let Some(endpoint) = configured else {
         let (host, why) = host_of(bound);
@@ -82,7 +83,7 @@ fn host_of(bound: SocketAddr) -> (String, &'static str) {
     (found.to_string(), why)
 }
 
-/// The address of this machine that others reach it at, as far as it can know, and why that one.
+/// The best guess at this machine's external address, and the reason for it.
 fn find(
     bound: IpAddr,
     routes: &str,
@@ -106,7 +107,8 @@ fn find(
     (local, "this machine has no other address")
 }
 
-/// An address in each network of the text of `/proc/net/route`, which has them as numbers in the order of memory.
+/// An address in each network of the text of `/proc/net/route`, which has them as numbers in native
+/// byte order.
 fn networks(routes: &str) -> Vec<IpAddr> {
     let networks = routes.lines().skip(1).filter_map(|line| {
         let destination = line.split_whitespace().nth(1)?;
@@ -117,7 +119,7 @@ fn networks(routes: &str) -> Vec<IpAddr> {
     networks.collect()
 }
 
-/// The address this machine would send from. Connecting a datagram socket only asks for the way.
+/// The address this machine would send from. Connecting a datagram socket only looks up the route.
 fn source_towards(target: IpAddr) -> Option<IpAddr> {
     let any: IpAddr = match target {
         IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),

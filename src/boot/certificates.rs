@@ -28,7 +28,7 @@ pub(crate) struct Files {
     pub(crate) crl: Option<PathBuf>,
 }
 
-/// What the files held at one moment.
+/// The files' contents at one moment.
 #[derive(Hash)]
 pub(crate) struct Contents {
     certificate: Vec<u8>,

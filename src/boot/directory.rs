@@ -33,7 +33,7 @@ pub(crate) enum DirectoryError {
     Io {
         /// The directory.
         path: PathBuf,
-        /// What the device said.
+        /// The I/O error.
         #[source]
         source: IoError,
     },
@@ -42,7 +42,7 @@ pub(crate) enum DirectoryError {
     System {
         /// The directory.
         path: PathBuf,
-        /// What the system said.
+        /// The system error.
         #[source]
         source: std::io::Error,
     },
@@ -51,7 +51,7 @@ pub(crate) enum DirectoryError {
     Damaged {
         /// The directory.
         path: PathBuf,
-        /// What is wrong.
+        /// The description.
         what: String,
     },
     /// A newer build formatted it.
@@ -62,7 +62,7 @@ pub(crate) enum DirectoryError {
         /// Which version.
         source: FormatError,
     },
-    /// Partitions are there, but nothing says whose they are.
+    /// Partitions exist, but the metadata log is missing.
     #[error("data directory {} holds {partitions} partitions, but its metadata log raft/ is gone", .path.display())]
     MetadataMissing {
         /// The directory.
@@ -99,7 +99,7 @@ pub(super) struct Directory {
     superblock: Superblock,
 }
 
-/// What a slot holds.
+/// The contents of a slot.
 #[derive(Debug)]
 enum Slot {
     /// Never written.
@@ -109,7 +109,7 @@ enum Slot {
     Unreadable(Unreadable),
 }
 
-/// A slot and what is wrong with it.
+/// A slot and its fault.
 type Unreadable = (&'static str, FormatError);
 
 impl Directory {

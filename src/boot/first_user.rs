@@ -1,6 +1,6 @@
 //! The first user of a broker that wants logins.
 //!
-//! Owns: his password, in a file that only the owner of the data reads.
+//! Owns: that user's password, in a file that only the owner of the data can read.
 //! Never: changes the password of an existing user, unless the operator asks for a reset.
 //! Invariants: the file is on the disk before the user is, and goes when its password no longer logs in.
 //! Source: docs/design/security.md#authentication.
@@ -26,18 +26,18 @@ use crate::secrets;
 
 /// His name.
 pub(crate) const NAME: &str = "admin";
-/// Where his password is.
+/// The name of the password file.
 const FILE: &str = "admin-password";
 /// An operator who lost the password makes this file. Unlike a flag it acts once, and only for those who may write the data.
 const RESET: &str = "reset-admin";
 
-/// Where his password is, in this data directory.
+/// The path of the password file in this data directory.
 pub(crate) fn password_file(data_dir: &Path) -> PathBuf {
     let folder = std::path::absolute(data_dir);
     folder.unwrap_or_else(|_| data_dir.to_owned()).join(FILE)
 }
 
-/// Makes him when the metadata have no user, or when the operator asks for a reset.
+/// Creates the user when the metadata have no user, or when the operator asks for a reset.
 pub(super) fn maker(data_dir: &Path) -> FirstUserFn {
     let folder = data_dir.to_owned();
     Arc::new(move |image| {
@@ -120,7 +120,7 @@ impl PasswordFile {
     }
 }
 
-/// The one in the file; a start that was broken off may have left it.
+/// The password in the file, which an interrupted start may have left.
 fn password(folder: &Path) -> io::Result<String> {
     let path = password_file(folder);
     match fs::read_to_string(&path) {

@@ -1,7 +1,7 @@
 //! The gateway as part of the process.
 //!
-//! Owns: its socket, what it is told about log and broker.
-//! Never: ends a start for another reason than a port that somebody else has.
+//! Owns: its socket, and its view of the log and the broker.
+//! Never: fails a start for any reason but a port in use.
 //! Invariants: without a gateway the rest of the start is the same.
 //! Source: docs/design/gateway.md#structure.
 
@@ -27,7 +27,7 @@ use super::listeners::Listener;
 use super::{BootError, ServeConfig, stall_limits};
 use crate::{logging, secrets};
 
-/// What to do if somebody else has the port.
+/// The action to take if the port is in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IfTaken {
     /// Do not start.
@@ -36,16 +36,16 @@ pub(crate) enum IfTaken {
     TakeFree,
 }
 
-/// Where and for whom the gateway answers.
+/// Settings of the gateway.
 #[derive(Clone, Debug)]
 pub(crate) struct HttpConfig {
     /// Address; port zero lets the system choose.
     pub(crate) listen: SocketAddr,
-    /// What to do if somebody else has the port.
+    /// The action to take if the port is in use.
     pub(crate) if_taken: IfTaken,
-    /// Names under which people reach it, besides those it knows by itself.
+    /// Host names that it accepts besides the detected ones.
     pub(crate) hosts: Vec<String>,
-    /// What the console calls the cluster.
+    /// The cluster's label in the console.
     pub(crate) label: Label,
     /// Address of a collector of traces.
     pub(crate) traces_to: Option<String>,
@@ -59,7 +59,7 @@ pub(crate) struct HttpConfig {
     pub(crate) settings: Vec<Setting>,
 }
 
-/// What only the process knows.
+/// Process-wide state for the gateway.
 struct Process {
     listeners: Vec<Listener>,
     tls: Option<Arc<tls::Acceptor>>,
@@ -173,7 +173,7 @@ impl Operator for Process {
 /// Starts the gateway, if there is to be one.
 ///
 /// # Errors
-/// Somebody else has the port.
+/// The port is in use.
 pub(super) fn start(config: &ServeConfig) -> Result<Option<Gateway>, BootError> {
     let Some(http) = &config.http else {
         return Ok(None);
@@ -201,7 +201,7 @@ pub(super) fn start(config: &ServeConfig) -> Result<Option<Gateway>, BootError> 
     }
 }
 
-/// What is wrong with an HTTP port that other machines reach.
+/// The protection that an externally reachable HTTP port lacks.
 pub(crate) fn lack(config: &ServeConfig) -> Option<&'static str> {
     let is_local = config
         .http
@@ -221,7 +221,7 @@ pub(crate) fn lack(config: &ServeConfig) -> Option<&'static str> {
     }
 }
 
-/// How the HTTP thread asks the cores.
+/// The HTTP thread's handle to the cores.
 pub(super) fn guest(guest: shards::Guest) -> Option<Guest> {
     match guest.as_fd().try_clone_to_owned() {
         Ok(event) => Some(Guest {
@@ -274,7 +274,7 @@ fn told(config: &ServeConfig, http: &HttpConfig, listener: TcpListener) -> Gatew
     }
 }
 
-/// When a core that is late counts.
+/// The thresholds for a stalled core.
 pub(super) fn limits(config: &ServeConfig) -> Limits {
     let stall = stall_limits(config);
     Limits {

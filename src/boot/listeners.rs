@@ -18,10 +18,10 @@ use super::ServeConfig;
 use super::advertise::{Advertised, advertised};
 use crate::config::Endpoint;
 
-/// How the clients of a listener prove who they are.
+/// How the clients of a listener authenticate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Login {
-    /// They do not.
+    /// No authentication.
     None,
     /// With SASL.
     Sasl,
@@ -47,7 +47,7 @@ pub(crate) struct Listener {
     pub(crate) name: String,
     /// Port zero lets the system choose.
     pub(crate) address: SocketAddr,
-    /// What clients are told; an address of the listener if `None`.
+    /// The advertised address; an address of the listener if `None`.
     pub(crate) advertise: Option<Endpoint>,
     pub(crate) has_tls: bool,
     pub(crate) login: Login,
@@ -109,7 +109,7 @@ impl Listener {
     }
 }
 
-/// The sockets for the cores, and the addresses for everybody else.
+/// The sockets for the cores, and the addresses for all other components.
 type Ports = (Vec<(Listeners, Door)>, Vec<Bound>);
 
 /// Binds every listener once per core.

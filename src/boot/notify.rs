@@ -1,7 +1,7 @@
-//! What systemd is told.
+//! Notifications to systemd.
 //!
 //! Owns: the messages `READY=1`, `STOPPING=1` and `WATCHDOG=1`, and when they are sent.
-//! Never: fails: a broker that nobody supervises has nobody to tell.
+//! Never: fails; without a supervisor it does nothing.
 //! Invariants: the watchdog is fed only while no core is stuck.
 //! Source: sd_notify(3), sd_watchdog_enabled(3).
 
@@ -12,7 +12,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 
-/// Whoever started this process and wants to hear of it.
+/// The process's supervisor.
 #[derive(Debug, Default)]
 pub(super) struct Supervisor {
     socket: Option<(UnixDatagram, SocketAddr)>,
@@ -20,7 +20,7 @@ pub(super) struct Supervisor {
 }
 
 impl Supervisor {
-    /// As the environment names it.
+    /// Finds the supervisor from the environment.
     pub(super) fn find() -> Self {
         let Some(name) = std::env::var_os("NOTIFY_SOCKET") else {
             return Self::default();
@@ -52,7 +52,7 @@ impl Supervisor {
         self.say("STOPPING=1");
     }
 
-    /// All is well.
+    /// Feeds the watchdog.
     pub(super) fn feed(&self) {
         self.say("WATCHDOG=1");
     }
@@ -78,7 +78,7 @@ fn open(name: &OsStr) -> io::Result<(UnixDatagram, SocketAddr)> {
     Ok((socket, address))
 }
 
-/// After how long without a sign systemd ends this process; `None` if it does not, or means another process.
+/// The systemd watchdog timeout; `None` if it is off or meant for another process.
 fn patience() -> Option<Duration> {
     let number = |name| std::env::var_os(name)?.to_str()?.parse::<u64>().ok();
     let is_other = number("WATCHDOG_PID").is_some_and(|pid| pid != u64::from(std::process::id()));

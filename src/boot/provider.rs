@@ -2,7 +2,8 @@
 //!
 //! Owns: reading them from a file or a URL, and the thread that keeps them fresh.
 //! Never: reads during a login; takes an address from a client; follows a redirect.
-//! Invariants: a failed read leaves the keys as they were; strangers cause one read a minute at most.
+//! Invariants: a failed read leaves the keys as they were; unauthenticated clients cause one read a
+//! minute at most.
 //! Source: docs/design/security.md#threats, docs/design/security.md#authentication; ADR-0025.
 
 use std::fs::File;
@@ -39,7 +40,7 @@ impl Source {
     /// Reads the keys.
     ///
     /// # Errors
-    /// They cannot be had, or they are not a key set.
+    /// They cannot be fetched, or they are not a key set.
     pub(crate) fn read(&self) -> io::Result<KeySet> {
         let reader: Box<dyn Read> = match self {
             Self::File(path) => Box::new(File::open(path)?),
@@ -91,7 +92,7 @@ pub(crate) struct Provider {
 }
 
 impl Provider {
-    /// One that reads `source` every `refresh` once it is started.
+    /// A provider that reads `source` every `refresh` once it is started.
     pub(crate) fn new(
         rules: Rules,
         source: Source,

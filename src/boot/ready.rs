@@ -1,8 +1,8 @@
-//! The ready file: how whoever started the broker learns that it serves, and where.
+//! The ready file, which tells a parent process that the broker serves, and where.
 //!
 //! Owns: the file's format (one JSON object) and its life: it exists while the broker serves.
-//! Never: is read by the broker; takes the place of anything but an ordinary file.
-//! Invariants: readers see all of it or nothing; that it cannot be written is found out before anything starts.
+//! Never: is read by the broker; replaces anything but an ordinary file.
+//! Invariants: the file appears atomically; an unwritable path is detected before anything starts.
 //! Source: docs/design/interface.md#conventions.
 
 use std::fs::{self, File};
@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::listeners::Bound;
 
-/// The file that was asked for cannot be had.
+/// The ready file cannot be written.
 #[derive(Debug, thiserror::Error)]
 #[error("ready file {}: {source}", .path.display())]
 pub(crate) struct ReadyError {
@@ -23,7 +23,7 @@ pub(crate) struct ReadyError {
     source: io::Error,
 }
 
-/// The file, or what will be it; removed when dropped.
+/// The ready file or its temporary predecessor; removed on drop.
 #[derive(Debug)]
 pub(super) struct ReadyFile {
     path: PathBuf,
@@ -63,7 +63,7 @@ impl ReadyFile {
         })
     }
 
-    /// Says that the broker serves at `kafka`, and answers HTTP, if it does, at `http`.
+    /// Publishes the Kafka address and the optional HTTP address.
     ///
     /// # Errors
     /// The file system refuses.
@@ -95,7 +95,7 @@ impl ReadyFile {
 
 impl Drop for ReadyFile {
     fn drop(&mut self) {
-        // Only one of them is there, and whoever started the broker may have removed it already.
+        // Only one of them is there, and the parent process may have removed it already.
         drop(fs::remove_file(&self.temporary));
         drop(fs::remove_file(&self.path));
     }

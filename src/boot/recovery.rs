@@ -14,7 +14,7 @@ use storage::exec::{self, RecoverError, Recovered};
 /// Why a core could not be recovered.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RecoveryError {
-    /// Its data does not allow it.
+    /// A core's data cannot be recovered.
     #[error("core {shard}: {source}")]
     Core {
         /// Which core.
@@ -23,12 +23,12 @@ pub(crate) enum RecoveryError {
         #[source]
         source: RecoverError,
     },
-    /// There is no thread for it.
+    /// Its thread cannot be spawned.
     #[error("core {shard}: recovery thread: {source}")]
     Spawn {
         /// Which core.
         shard: ShardId,
-        /// What the system said.
+        /// The system error.
         #[source]
         source: std::io::Error,
     },
@@ -37,7 +37,7 @@ pub(crate) enum RecoveryError {
     Thread(ShardId),
 }
 
-/// Recovers all cores, in shard order; says of each that it is done.
+/// Recovers all cores, in shard order, and reports each completion.
 ///
 /// # Errors
 /// One of them cannot be recovered; nothing was started.
@@ -68,7 +68,7 @@ pub(super) fn recover_all(
     })
 }
 
-/// Removes files that nothing refers to since a day; before any core serves.
+/// Removes orphans older than a day, before any core serves.
 ///
 /// A start does not fail because of them.
 pub(super) fn remove_orphans(data_dir: &Path, recovered: &[Recovered]) {

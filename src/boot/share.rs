@@ -1,21 +1,23 @@
-//! What one core gets of the machine: memory for records that wait for their segment, descriptors for segment files.
+//! Each core's share of the machine: write buffer memory and descriptors for segment files.
 //!
 //! Owns: the memory this process may use, and the shares that follow from it.
-//! Never: fails: what cannot be read counts as the least.
+//! Never: fails: an unreadable limit counts as the minimum.
 //! Invariants: a share lies within its bounds, whatever the machine.
 //! Source: docs/design/storage.md#layout (open files), docs/design/runtime.md#overload (memory per core: a tenth for tails).
 
 use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
 
-/// Least memory of a core for records that wait.
+/// Minimum write buffer memory of a core.
 const TAIL_BYTES_MIN: u64 = 64 << 20;
-/// Most: half of what journal files of the usual size hold, for what waits lies in them too.
+/// The maximum: half the default journal capacity, because buffered records are in the journal too.
 const TAIL_BYTES_MAX: u64 = 512 << 20;
-/// Segment files open at once: least and most of a core. The least fits the least limit a broker starts with.
+/// Minimum and maximum open segment files per core. The minimum fits the lowest accepted descriptor
+/// limit.
 const OPEN_FILES: (u64, u64) = (16, 16_384);
 
-/// Bytes of one of `cores` for records that wait: a tenth of its part of the memory, of which the system keeps a tenth.
+/// Write buffer bytes per core: a tenth of its share of the memory, after a tenth is left to the
+/// system.
 pub(super) fn tail_bytes(memory: Option<u64>, cores: u16) -> usize {
     let memory = memory.unwrap_or(0);
     let part = (memory - memory / 10) / u64::from(cores.max(1));
@@ -30,7 +32,7 @@ pub(super) fn open_files(limit: u64, cores: u16) -> usize {
     usize::try_from(files).unwrap_or(usize::MAX)
 }
 
-/// Bytes this process may use: what the machine has, or its control group if that allows less.
+/// Bytes this process may use: the machine's memory or a lower cgroup limit.
 pub(super) fn memory() -> Option<u64> {
     let read = |path: &Path| read_to_string(path).ok();
     let machine = total(&read(Path::new("/proc/meminfo"))?)?;

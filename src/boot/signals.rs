@@ -1,4 +1,4 @@
-//! What signals do to the broker.
+//! Signal handling.
 //!
 //! Owns: the table of signals whose default would end the process, the thread that waits for them.
 //! Never: runs code inside a signal handler beyond what the `signal-hook` package does.
@@ -31,7 +31,7 @@ const STOPS: [(i32, &str); 3] = [
     (SIGXCPU, "SIGXCPU"),
 ];
 
-/// Signals that do not stop the broker, and what to say to whoever expects something of them. SIGPIPE is ignored from the start.
+/// Signals that do not stop the broker, each with a hint to log. SIGPIPE is ignored from the start.
 const OTHERS: [(i32, &str, &str); 9] = [
     (
         SIGHUP,
@@ -103,7 +103,7 @@ fn listen(mut signals: Signals, is_stopping: &AtomicBool, ask: &Sender<()>, relo
                 signal = name,
                 "asked to stop; a second signal ends it at once"
             );
-            // Nobody listens any more if the start failed meanwhile.
+            // The receiver is gone if the start has failed meanwhile.
             ask.send(()).ok();
         } else if let Some((_, name, what)) = OTHERS.iter().find(|(other, ..)| *other == signal) {
             tracing::info!(signal = name, "{what}");

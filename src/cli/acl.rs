@@ -1,4 +1,4 @@
-//! `rapidmq acl`: who may do what.
+//! `rapidmq acl`: access control lists.
 //!
 //! Owns: how entries are typed and shown.
 //! Never: has rules of its own: `why` runs the broker's evaluator on the broker's entries.
@@ -121,7 +121,7 @@ pub(super) fn remove(remote: &Remote, acls: Vec<Acl>) -> Result<(), Failure> {
     report(remote.output, "removed", &removed)
 }
 
-/// The name of a user, with or without `User:` before it.
+/// The name of a user, with or without `User:` as a prefix.
 pub(super) fn user(text: &str) -> &str {
     text.strip_prefix(USER).unwrap_or(text)
 }

@@ -1,8 +1,8 @@
-//! `rapidmq alert`: what is wrong, and peace for a while.
+//! `rapidmq alert`: lists and silences alerts.
 //!
 //! Owns: the verbs.
-//! Never: judges anything; the broker does.
-//! Invariants: exit code 1 if something fires, so that scripts can ask.
+//! Never: evaluates rules; the broker does.
+//! Invariants: exit code 1 if an alert fires, for use in scripts.
 //! Source: docs/http.md#alerts.
 
 use clap::{Args, Subcommand};
@@ -14,12 +14,12 @@ use super::output::{self, Listing};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// List what is wrong; ends with 1 if something fires.
+    /// List alerts; the exit code is 1 if any is firing.
     #[command(alias = "list")]
     Ls(Ls),
     /// List the rules.
     Rules(Ls),
-    /// Tell nobody of some series for a while.
+    /// Suppress notifications for some series for a while.
     Silence(Silence),
 }
 
@@ -31,9 +31,9 @@ pub(crate) struct Ls {
 
 #[derive(Debug, Args)]
 pub(crate) struct Silence {
-    /// Name of a series; * stands for anything.
+    /// Name of a series; * matches anything.
     series: String,
-    /// For how long; 0s ends it.
+    /// Duration of the silence; 0s ends it.
     #[arg(long = "for", default_value = "2h", value_name = "DURATION")]
     lasts: String,
     #[command(flatten)]
@@ -50,7 +50,7 @@ fn rows(answer: &Value, columns: &[&str]) -> Vec<Vec<Value>> {
 /// Runs the verb.
 ///
 /// # Errors
-/// Something fires, or the broker cannot be reached.
+/// An alert fires, or the broker cannot be reached.
 pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
     match verb {
         Verb::Ls(args) => {

@@ -1,4 +1,4 @@
-//! `rapidmq audit`: read the audit log, and check that nobody changed it.
+//! `rapidmq audit`: read the audit log, and check that it is unaltered.
 //!
 //! Owns: the filters of a query; where `verify` takes records and heads from.
 //! Never: takes the public key from the broker that is being checked.
@@ -65,7 +65,7 @@ pub(crate) struct Query {
     /// Only clients with this address.
     #[arg(long)]
     address: Option<std::net::IpAddr>,
-    /// Show at most so many events.
+    /// Show at most this many events.
     #[arg(short, long, default_value_t = 100)]
     number: usize,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `rapidmq bench`: puts load on a broker and tells what it bore.
+//! `rapidmq bench`: puts load on a broker and reports the results.
 //!
 //! Owns: the flags and their translation into a load; the engine is the crate `rapidmq-perf`.
 //! Never: leaves a topic behind that it made, unless told to.
@@ -39,15 +39,17 @@ pub(crate) enum Verb {
     Consume(Consume),
     /// Find the peak of a closed loop, then run an open loop at a quarter of it up to twice it.
     ///
-    /// Every step is a line on standard error when it ends, so that a run that is cut short has told what it measured. The
-    /// result on standard output, and in --report, has all steps; if a step fails, those before it.
+    /// Each step prints a line to standard error when it ends, so an interrupted run keeps its
+    /// measurements. The result on standard output and in --report has all completed steps.
     Capacity(Capacity),
-    /// Measure every mix of pattern, record size and number of connections, and say what the broker can do.
+    /// Measure every mix of pattern, record size and number of connections, and report the broker's
+    /// capacity.
     ///
-    /// Patterns: steady, each connection sends a record when the one before is acknowledged; pipeline, with 16 requests
-    /// on their way; batches, with up to 100 records each; delivery, with a consumer that waits, whose latency counts;
-    /// fan-out, with four that each get every record. With --cores a broker of its own is started for each number, in a
-    /// new directory below the present one that is removed afterwards.
+    /// Patterns: steady, each connection sends a record when the one before is acknowledged;
+    /// pipeline, with 16 requests in flight; batches, with up to 100 records each; delivery, with a
+    /// consumer that waits, whose latency counts; fan-out, with four that each get every record.
+    /// With --cores a separate broker is started for each number, in a new directory below the
+    /// present one that is removed afterwards.
     Scale(scale::Scale),
 }
 
@@ -72,7 +74,7 @@ enum Compression {
 /// Flags of every run.
 #[derive(Debug, Args)]
 pub(crate) struct Common {
-    /// Topic; without it one is made for the run and removed after it.
+    /// Topic; without it one is created for the run and removed after it.
     #[arg(short, long)]
     topic: Option<String>,
     /// Length of the measurement, for example 10s.
@@ -106,7 +108,7 @@ pub(crate) struct Producers {
     /// Producing connections.
     #[arg(short, long, default_value_t = 1)]
     connections: usize,
-    /// Partitions of the topic if it is made; connections share them out.
+    /// Partitions of the topic if it is created; they are divided among the connections.
     #[arg(short, long, default_value_t = 1)]
     partitions: u32,
     /// Requests in flight per connection, at most.
@@ -130,7 +132,7 @@ pub(crate) struct Producers {
     /// Codec of the batches.
     #[arg(long, value_enum, default_value = "none")]
     compression: Compression,
-    /// Durability of the topic if it is made.
+    /// Durability of the topic if it is created.
     #[arg(long, value_enum, default_value = "disk")]
     durability: Durability,
     /// Time before the measurement.
@@ -307,7 +309,7 @@ fn target(common: &Common) -> Result<Target, Failure> {
 fn single(load: &Load, common: &Common) -> Result<(), Failure> {
     let report = engine::bench(load, &target(common)?);
     let removed = remove(load, common);
-    // Why the run failed counts more than that its topic is still there.
+    // The run's error matters more than a failure to remove its topic.
     let report = report.map_err(failure)?;
     removed?;
     if let Some(path) = &common.report {
@@ -331,13 +333,13 @@ fn capacity(load: &Load, common: &Common, rounds: usize) -> Result<(), Failure> 
     match outcome {
         Ok(steps) => {
             let removed = remove(load, common);
-            // What was measured counts, also when its topic is still there.
+            // Report the measurement even if its topic cannot be removed.
             show(&steps, common)?;
             removed?;
             say_overload(&steps)?;
             steps.iter().try_for_each(|step| judge(&step.report))
         }
-        // Why it broke off counts more than what else fails because of it.
+        // The original error matters more than the failures that it causes.
         Err(broken) => {
             if !broken.steps.is_empty()
                 && let Err(error) = show(&broken.steps, common)
@@ -412,7 +414,7 @@ fn remove(load: &Load, common: &Common) -> Result<(), Failure> {
 fn drop_topic(target: &Target, topic: &str) -> Result<(), Failure> {
     let removed = Control::open(target.bootstrap()).and_then(|mut control| control.remove(topic));
     match removed {
-        // It may not have come to be: the run's own error says why.
+        // The topic may never have been created; the run's own error says why.
         Ok(()) | Err(BenchError::Refused { .. }) => Ok(()),
         Err(error) => Err(failure(error)),
     }

@@ -62,7 +62,7 @@ pub(crate) struct Cat {
     /// Exit at the end of the partitions.
     #[arg(short = 'e')]
     exit: bool,
-    /// Stop after so many records.
+    /// Stop after this many records.
     #[arg(short = 'c')]
     count: Option<u64>,
     /// Print JSON.
@@ -89,7 +89,7 @@ pub(crate) struct Cat {
     /// Codec.
     #[arg(short = 'z', default_value = "none")]
     compression: String,
-    /// Read records from a file, one a line.
+    /// Read records from a file, one per line.
     #[arg(short = 'l')]
     file: bool,
     /// Say less.
@@ -107,7 +107,7 @@ pub(crate) struct Cat {
 /// Runs the verb.
 ///
 /// # Errors
-/// What the broker refused, or that it cannot be reached.
+/// The broker refused the request or cannot be reached.
 pub(crate) fn run(args: &Cat) -> Result<(), Failure> {
     let mut cluster = Cluster::open(
         &args.brokers,

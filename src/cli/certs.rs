@@ -18,7 +18,7 @@ use super::{clock, output};
 use crate::boot::certificates::reload::{self, Answer};
 use crate::boot::outer_address;
 
-/// Whom everybody believes.
+/// The certificate authority.
 const AUTHORITY: &str = "authority.pem";
 /// Certificate and key of the broker.
 pub(super) const BROKER: &str = "broker.pem";
@@ -27,7 +27,7 @@ const CLIENT: &str = "client.pem";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Write an authority, a certificate for a broker and one for a client, good for 30 days.
+    /// Write an authority, a certificate for a broker and one for a client, valid for 30 days.
     Dev(Dev),
     /// Make a broker on this machine read its certificate, authorities and revocation lists again.
     ///

@@ -35,24 +35,24 @@ use crate::secrets;
 /// Bytes of one response that are accepted.
 const RESPONSE_BYTES_MAX: usize = 128 * 1024 * 1024;
 
-/// How brokers are spoken to.
+/// TLS and login settings for brokers.
 #[derive(Clone, Debug)]
 pub(crate) struct Access {
-    /// What the client calls itself.
+    /// The client id.
     pub(crate) client_id: &'static str,
     /// For connecting, and for every answer.
     pub(crate) timeout: Duration,
     /// TLS, if the brokers want it.
     pub(crate) tls: Option<Arc<tls::ClientConfig>>,
-    /// Who logs in, if the brokers want it.
+    /// The login, if the brokers require one.
     pub(crate) login: Option<Arc<Login>>,
 }
 
-/// Who logs in.
+/// Login credentials.
 pub(crate) struct Login {
     /// His name.
     pub(crate) user: String,
-    /// What nobody else knows.
+    /// The password.
     pub(crate) password: String,
 }
 
@@ -64,7 +64,7 @@ impl std::fmt::Debug for Login {
     }
 }
 
-/// What bytes go through.
+/// The transport.
 pub(crate) enum Stream {
     Plain(TcpStream),
     Tls(Box<tls::StreamOwned<tls::ClientConnection, TcpStream>>),
@@ -101,13 +101,13 @@ pub(crate) struct Connection {
     stream: Stream,
     correlation: i32,
     versions: BTreeMap<i16, (i16, i16)>,
-    /// When a login that ends is to be renewed.  spec: KIP-368
+    /// When an expiring login must be renewed.  spec: KIP-368
     renewal: Option<(Instant, Arc<Login>)>,
     client_id: &'static str,
 }
 
 impl Connection {
-    /// Connects and asks the broker what it speaks.
+    /// Connects and negotiates API versions.
     ///
     /// # Errors
     /// The broker cannot be reached or does not speak Kafka.
@@ -172,7 +172,7 @@ impl Connection {
             .filter(|ms| *ms > 0);
         let due = lifetime.and_then(|ms| began.checked_add(Duration::from_millis(ms / 2)));
         self.renewal = due.map(|due| (due, Arc::clone(login)));
-        // Whoever does not know the user's credential is not the broker.
+        // Verify the server: only the real broker knows the user's credential.
         match welcome.auth_bytes == expected {
             true => Ok(()),
             false => Err(self.garbage("a login that it cannot judge")),
@@ -203,7 +203,7 @@ impl Connection {
     /// The version `call` would use.
     ///
     /// # Errors
-    /// There is none in common.
+    /// There is no common version.
     pub(crate) fn version_of<R>(&self) -> Result<ApiVersion, Failure>
     where
         R: KafkaRequest,
@@ -497,7 +497,7 @@ impl Cluster {
     }
 }
 
-/// Where a broker says it is, as people write it.
+/// A broker's advertised address, for display.
 pub(crate) fn endpoint(broker: &MetadataResponseBroker) -> String {
     let endpoint = Endpoint {
         host: broker.host.as_str().to_owned(),

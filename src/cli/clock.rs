@@ -14,7 +14,7 @@ pub(crate) fn now() -> Instant {
     Instant::now()
 }
 
-/// Waits before the next look at something that cannot say when it is there.
+/// Sleeps between two polls.
 #[expect(clippy::disallowed_methods, reason = "a client verb is its own shell")]
 pub(crate) fn pause(time: Duration) {
     sleep(time);

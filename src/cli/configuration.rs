@@ -1,4 +1,4 @@
-//! `rapidmq config`: keys, what a broker runs with, and whether a file is right.
+//! `rapidmq config`: keys, a broker's configuration, and file checks.
 //!
 //! Owns: the verbs.
 //! Never: changes a file or a broker.
@@ -24,7 +24,7 @@ pub(crate) enum Verb {
         #[arg(long, value_enum, default_value_t = Format::Table)]
         output: Format,
     },
-    /// Show what a running broker is configured with.
+    /// Show the configuration of a running broker.
     Get {
         /// Only keys with this in their name.
         key: Option<String>,

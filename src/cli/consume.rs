@@ -23,7 +23,7 @@ pub(crate) struct Consume {
     /// Where to begin: start, end, 42, -10, +5, @-2h, @2026-11-20T10:00.
     #[arg(short, long, default_value = "end", allow_hyphen_values = true)]
     offset: String,
-    /// Stop after so many records.
+    /// Stop after this many records.
     #[arg(short, long)]
     number: Option<u64>,
     /// Only these partitions, repeatable.
@@ -42,7 +42,7 @@ pub(crate) struct Consume {
 /// Runs the verb.
 ///
 /// # Errors
-/// What the broker refused, or that it cannot be reached.
+/// The broker refused the request or cannot be reached.
 pub(crate) fn run(args: &Consume) -> Result<(), Failure> {
     let from = position(&args.offset)?;
     let format = RecordFormat::parse(&args.format)?;
@@ -65,7 +65,7 @@ pub(crate) fn run(args: &Consume) -> Result<(), Failure> {
     })
 }
 
-/// What to read.
+/// The records to read.
 #[derive(Clone, Debug)]
 pub(crate) struct Reading {
     /// Where to begin.
@@ -74,20 +74,20 @@ pub(crate) struct Reading {
     pub(crate) upto: Option<Position>,
     /// Which partitions; empty for all.
     pub(crate) partitions: Vec<i32>,
-    /// Stop after so many records.
+    /// Stop after this many records.
     pub(crate) number: Option<u64>,
     /// Stop at the present end.
     pub(crate) exits: bool,
 }
 
-/// What a reading loop reports.
+/// An event of a reading loop.
 #[derive(Debug)]
 pub(crate) enum Event<'a> {
     /// A record.
     Record(&'a ReadRecord),
     /// The end of a partition was reached for the first time.
     End {
-        /// Which.
+        /// The partition.
         partition: i32,
         /// At this offset.
         offset: i64,
@@ -105,7 +105,7 @@ struct Cursor {
 /// Reads according to `plan` and hands every event to `sink`.
 ///
 /// # Errors
-/// What the broker refused, or what `sink` returned.
+/// The broker refused the request, or `sink` failed.
 pub(crate) fn read(
     cluster: &mut Cluster,
     topic: &MetadataResponseTopic,

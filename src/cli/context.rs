@@ -1,8 +1,8 @@
-//! `rapidmq context`: clusters by name, so that nobody types addresses, or takes one cluster for another.
+//! `rapidmq context`: named clusters, which save typing addresses and prevent mix-ups.
 //!
 //! Owns: the file `rapidmq/contexts.toml` in the user's configuration folder; which cluster a verb talks to.
 //! Never: holds a password.
-//! Invariants: a flag or variable of a verb is stronger than the context that is used.
+//! Invariants: a flag or variable of a verb overrides the context that is used.
 //! Source: docs/design/interface.md#contexts.
 
 use std::collections::BTreeMap;
@@ -51,10 +51,10 @@ pub(crate) struct Add {
     /// Addresses of its brokers, comma separated.
     #[arg(short = 'b', long, value_name = "HOST:PORT", default_value = KAFKA)]
     bootstrap: String,
-    /// Where it answers HTTP; port 9494 of its first broker without it.
+    /// Its HTTP address; defaults to port 9494 of its first broker.
     #[arg(long, value_name = "URL")]
     http: Option<String>,
-    /// Certificate authority of its brokers (PEM): they are spoken to with TLS.
+    /// Certificate authority of its brokers (PEM); enables TLS.
     #[arg(long, value_name = "FILE")]
     authority: Option<PathBuf>,
     /// Name to log in with there.
@@ -66,7 +66,7 @@ pub(crate) struct Add {
     /// Colour in which its name is shown.
     #[arg(long, value_enum)]
     colour: Option<Colour>,
-    /// Ask before something is deleted or moved there.
+    /// Ask for confirmation before deleting or moving anything.
     #[arg(long)]
     production: bool,
 }
@@ -87,7 +87,7 @@ pub(crate) enum Colour {
 }
 
 impl Colour {
-    /// What terminals begin that colour with.
+    /// The terminal escape code of the colour.
     const fn code(self) -> &'static str {
         match self {
             Self::Blue => "\x1b[34m",
@@ -120,7 +120,7 @@ pub(crate) struct Context {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
-    /// The one that is used, and the one before.
+    /// The current and the previous context.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     current: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -165,7 +165,7 @@ impl File {
         }
         let text =
             toml::to_string(self).map_err(|error| Failure::new(Kind::Failed, error.to_string()))?;
-        // Whole or not at all: another verb may read it now.
+        // Replace the file atomically: another command may be reading it.
         let next = path.with_extension("next");
         fs::write(&next, text)?;
         Ok(fs::rename(next, path)?)
@@ -228,7 +228,7 @@ impl Chosen {
         }
     }
 
-    /// In production somebody types the name of what is lost, or says `--yes`.
+    /// In production the user must type the resource's name or pass `--yes`.
     ///
     /// # Errors
     /// He did not.

@@ -1,4 +1,4 @@
-//! `rapidmq doctor`: what of this machine helps or hinders a broker.
+//! `rapidmq doctor`: checks whether this machine suits a broker.
 //!
 //! Owns: the findings, each with its fix.
 //! Never: changes the machine; removes the one file it writes.
@@ -24,7 +24,7 @@ use super::{certs, clock};
 /// Durable 4 KiB writes measured.
 const WRITES: usize = 200;
 
-/// Longest write that is told apart, us.
+/// The upper bound of the write latency histogram, in us.
 const WRITE_US_MAX: u64 = 60_000_000;
 
 /// A certificate with fewer days left should have been renewed.
@@ -115,7 +115,7 @@ fn look(dir: &Path, certificate: Option<&Certificate>) -> Vec<Finding> {
     findings
 }
 
-/// The same for whoever looks over HTTP.
+/// The same findings, for the HTTP API.
 pub(crate) fn findings(dir: &Path, certificate: Option<&Certificate>) -> Vec<operator::Finding> {
     let findings = look(dir, certificate)
         .into_iter()
@@ -221,7 +221,7 @@ fn open_files() -> Finding {
     }
 }
 
-/// What is found of a limit of which more than `ample` is of no use.
+/// The finding for a limit. More than `ample` brings no benefit.
 fn limit(limit: Limit, ample: u64) -> Finding {
     let verdict = match limit.allowed {
         _ if !limit.suffices() => Verdict::Blocking,
@@ -244,12 +244,12 @@ fn shown_limit(value: u64) -> String {
     }
 }
 
-/// A directory that is not there yet will be made in the nearest one above it that is.
+/// A missing directory is checked through its nearest existing ancestor.
 fn data_directory(dir: &Path) -> Vec<Finding> {
     let above = dir
         .ancestors()
         .find(|above| above.symlink_metadata().is_ok());
-    // The last one above a relative path is empty, which is here.
+    // The last ancestor of a relative path is empty and means the working directory.
     let place = above.unwrap_or(Path::new("."));
     let path = place.join(format!(".rapidmq-doctor-{}", std::process::id()));
     let findings = probe(dir, &path);
@@ -265,7 +265,7 @@ const O_DIRECT: i32 = 0o200_000;
 #[cfg(not(target_arch = "aarch64"))]
 const O_DIRECT: i32 = 0o40_000;
 
-/// What the system says to a flag that a file system does not know.
+/// The errno for a flag that a file system does not support.
 const EINVAL: i32 = 22;
 
 fn probe(dir: &Path, path: &Path) -> Vec<Finding> {

@@ -1,4 +1,4 @@
-//! `rapidmq explore`: topics and their records, looked through with the arrow keys.
+//! `rapidmq explore`: topics and their records, browsed with the arrow keys.
 //!
 //! Owns: the screens and how keys lead from one to another.
 //! Never: changes anything.
@@ -27,7 +27,7 @@ pub(crate) struct Explore {
     asked: Asked,
 }
 
-/// What is looked at.
+/// The current screen.
 enum Screen {
     Topics,
     Records(String),
@@ -259,7 +259,7 @@ fn topic_line(topic: &Value) -> String {
     )
 }
 
-/// Control letters of clients would move the cursor.
+/// Control characters from clients would move the cursor.
 fn value(value: &Value) -> String {
     let text = value["text"]
         .as_str()
@@ -304,7 +304,7 @@ fn details(record: &Value) -> String {
     )
 }
 
-/// JSON with one thing a line, to the last digit.
+/// Pretty-prints JSON without losing digits.
 fn pretty(text: &str) -> String {
     let (mut tall, mut depth, mut in_text, mut is_escaped) = (String::new(), 0_usize, false, false);
     for letter in text.chars() {

@@ -1,4 +1,4 @@
-//! What a command says when it cannot do what was asked.
+//! Failures of commands.
 //!
 //! Owns: [`Failure`], its exit codes and its text.
 //! Never: prints a stack trace.
@@ -11,7 +11,7 @@ use std::process::ExitCode;
 /// How a command ended, as an exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Whoever read the results has enough of them: no failure, but nothing is left to do.
+    /// The reader closed standard output. This is not a failure, but the command can stop.
     Unread = 0,
     /// Anything without a code of its own.
     Failed = 1,
@@ -25,7 +25,7 @@ pub(crate) enum Kind {
     Unavailable = 5,
     /// It took too long.
     TimedOut = 6,
-    /// `check` found what a start repairs by itself.
+    /// `check` found damage that a start repairs by itself.
     Repairable = 7,
 }
 

@@ -37,9 +37,9 @@ pub(crate) enum Verb {
     List(List),
     /// Show members, committed offsets and lag of a group.
     Describe(Describe),
-    /// Move a group that has no members to another place in its topics.
+    /// Reset the offsets of a group that has no members.
     ResetOffsets(moving::Reset),
-    /// Forget a group that has no members, with its place in every topic.
+    /// Delete a group that has no members, with all its offsets.
     Delete(moving::Delete),
 }
 
@@ -60,7 +60,7 @@ pub(crate) struct Describe {
 /// Runs a group verb.
 ///
 /// # Errors
-/// What the broker refused, or that it cannot be reached.
+/// The broker refused the request or cannot be reached.
 pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
     match verb {
         Verb::List(args) => list(args),
@@ -146,7 +146,7 @@ struct Described {
     state: String,
     kind: &'static str,
     protocol: String,
-    /// Member, client, host, what it reads.
+    /// Member, client, host, assignment.
     members: Vec<Vec<Value>>,
 }
 
@@ -269,7 +269,7 @@ fn tasks(assignment: &Assignment, parts: &[Subtopology]) -> String {
     }
 }
 
-/// What a classic member was given; nothing if its group has words of its own for that.
+/// A classic member's assignment; empty if its group uses another format.
 fn assigned(assignment: &Bytes) -> String {
     let limits = DecodeLimits::default();
     let decoded = decode_consumer_protocol_assignment(assignment.clone(), limits);
@@ -329,7 +329,8 @@ fn offsets(cluster: &mut Cluster, name: &str) -> Result<Listing, Failure> {
     })
 }
 
-/// Age of the first record that the group has not read; `None` if it has no time, or went with retention.
+/// Age of the first record that the group has not read; `None` if it has no time, or was deleted by
+/// retention.
 fn seconds_behind(
     cluster: &mut Cluster,
     topic: &MetadataResponseTopic,

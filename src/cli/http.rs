@@ -1,4 +1,4 @@
-//! Asking a broker over HTTP, for verbs that Kafka's protocol has no words for.
+//! An HTTP client for verbs that the Kafka protocol does not cover.
 //!
 //! Owns: addresses, answers as data, problems as failures.
 //! Never: tries again by itself; sends a password to another machine without TLS.
@@ -23,18 +23,18 @@ use super::failure::{Failure, Kind};
 use super::output::Format;
 use super::{Credentials, read};
 
-/// Time for an answer that is no stream.
+/// Timeout of a response that is not a stream.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Flags of every verb that asks over HTTP.
 #[derive(Debug, Args)]
 pub(crate) struct Asked {
-    /// Where the broker answers HTTP; that of the context without it.
+    /// The broker's HTTP address; defaults to the context's.
     #[arg(long, env = "RAPIDMQ_HTTP", value_name = "URL")]
     http: Option<String>,
     #[command(flatten)]
     credentials: Credentials,
-    /// Context to use this once.
+    /// Context to use for this command.
     #[arg(long, env = "RAPIDMQ_CONTEXT", value_name = "NAME")]
     context: Option<String>,
     /// Output format.
@@ -141,7 +141,7 @@ impl Http {
     /// Asks for a path and its query.
     ///
     /// # Errors
-    /// The broker cannot be reached, or what it refused.
+    /// The broker refused the request or cannot be reached.
     pub(crate) fn get(&self, path: &str) -> Result<Value, Failure> {
         let request = self
             .logged_in(self.agent.get(self.url(path)))
@@ -151,7 +151,7 @@ impl Http {
         self.read(request.header("accept", "application/json").call())
     }
 
-    /// Changes something.
+    /// Sends a POST request.
     ///
     /// # Errors
     /// As [`Self::get`].

@@ -28,7 +28,7 @@ pub(crate) struct Manual {
     folder: PathBuf,
 }
 
-/// Writes what a shell reads to complete names of verbs and flags.
+/// Writes a shell completion script.
 ///
 /// # Errors
 /// Standard output is gone.

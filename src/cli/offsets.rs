@@ -1,6 +1,6 @@
 //! Offsets as people write them, and how the broker is asked for them.
 //!
-//! Owns: what a [`Position`] means in a partition: ListOffsets.
+//! Owns: resolving a [`Position`] in a partition with ListOffsets.
 //! Never: guesses: an unknown form is an error that shows the forms.
 //! Invariants: a resolved offset is never negative.
 //! Source: docs/design/interface.md#commands.
@@ -28,7 +28,7 @@ pub(crate) enum Bound {
     Time(i64),
 }
 
-/// What `text` says.
+/// Parses a position.
 ///
 /// # Errors
 /// It is none of the forms.

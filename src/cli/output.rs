@@ -1,10 +1,10 @@
 //! Where results go: tables for people, JSON for programs.
 //!
 //! Owns: the only writer of standard output and the choice of format.
-//! Never: colours when not a terminal; comfy-table decides by the same rule. Ends the process: whoever writes may have
-//! something to finish first.
-//! Invariants: who reads results and goes away, as `head` does, ends the program quietly; work is done to its end, whether
-//! anybody reads the reports on it or not.
+//! Never: colours when not a terminal; comfy-table decides by the same rule. Ends the process: the
+//! caller may have work to finish first.
+//! Invariants: a reader of results that exits early, like `head`, ends the program quietly; work
+//! completes even if its reports are not read.
 //! Source: docs/design/interface.md#commands.
 
 mod yaml;
@@ -29,7 +29,7 @@ pub(crate) enum Format {
     Json,
     /// The same as YAML.
     Yaml,
-    /// Only the names, one a line.
+    /// Only the names, one per line.
     Name,
 }
 
@@ -41,7 +41,7 @@ pub(crate) struct Listing {
     pub(crate) rows: Vec<Vec<Value>>,
 }
 
-/// Why a report on work was not printed, if one was not.
+/// The error from printing a report, if any.
 static UNREPORTED: OnceLock<Failure> = OnceLock::new();
 
 /// Writes one line to standard output.
@@ -52,10 +52,10 @@ pub(crate) fn line(text: &str) -> Result<(), Failure> {
     bytes(format!("{text}\n").as_bytes())
 }
 
-/// Writes raw bytes to standard output, at once also if no line ends in them.
+/// Writes raw bytes to standard output and flushes them.
 ///
 /// # Errors
-/// Standard output is gone; [`Kind::Unread`] if that is what its reader wanted.
+/// Standard output is gone; [`Kind::Unread`] if its reader closed it.
 pub(crate) fn bytes(data: &[u8]) -> Result<(), Failure> {
     let mut output = io::stdout().lock();
     let written = output.write_all(data).and_then(|()| output.flush());
@@ -65,15 +65,15 @@ pub(crate) fn bytes(data: &[u8]) -> Result<(), Failure> {
     })
 }
 
-/// Writes one line about something that was done, and lets the work go on if it cannot be written; [`finish`] tells of that.
+/// Prints a progress line. A failure does not stop the work; [`finish`] reports it.
 pub(crate) fn report(text: &str) {
     if let Err(failure) = line(text) {
-        // The first one tells enough.
+        // Keep only the first error.
         drop(UNREPORTED.set(failure));
     }
 }
 
-/// Takes it for success if nobody read to the end: what comes after, such as a verdict, counts all the same.
+/// Treats a closed reader as success, so that later results, such as a verdict, still count.
 ///
 /// # Errors
 /// Any other failure of `written`.
@@ -87,7 +87,7 @@ pub(crate) fn read_or_not(written: Result<(), Failure>) -> Result<(), Failure> {
 /// To be called when the work is done.
 ///
 /// # Errors
-/// A report was not written although somebody may wait for it.
+/// A report could not be written to a reader that may still be waiting.
 pub(crate) fn finish() -> Result<(), Failure> {
     match UNREPORTED.get() {
         Some(failure) => Err(failure.clone().fix("all was done that was asked for")),
@@ -95,7 +95,8 @@ pub(crate) fn finish() -> Result<(), Failure> {
     }
 }
 
-/// Writes one line to standard error: remarks that are not results. A broker's go through its log, which makes nobody wait.
+/// Writes one line to standard error: remarks that are not results. A broker uses its non-blocking
+/// log instead.
 pub(crate) fn remark(text: &str) {
     if !logging::say(text) {
         // Nothing sensible is left to do if standard error is gone.

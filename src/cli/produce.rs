@@ -55,7 +55,7 @@ pub(crate) struct Produce {
 /// Runs the verb.
 ///
 /// # Errors
-/// What the broker refused, or that it cannot be reached.
+/// The broker refused the request or cannot be reached.
 pub(crate) fn run(args: &Produce) -> Result<(), Failure> {
     let mut writer = Writer::open(args)?;
     let headers = args

@@ -34,10 +34,10 @@ pub(crate) enum Verb {
     Delete(Delete),
 }
 
-/// Whom a quota is for. A user may be combined with a client id.
+/// The entity that a quota applies to. A user may be combined with a client id.
 #[derive(Debug, Args)]
 struct Entity {
-    /// A user; `ANONYMOUS` is everybody without a login.
+    /// A user; `ANONYMOUS` covers all clients without a login.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
     /// Each user that has no quota by name.
@@ -82,7 +82,7 @@ pub(crate) struct Set {
 
 #[derive(Debug, Args)]
 pub(crate) struct Delete {
-    /// Which; all of the entity if none is named.
+    /// Quota names; defaults to all quotas of the entity.
     #[arg(value_name = "QUOTA")]
     quotas: Vec<String>,
     #[command(flatten)]
@@ -100,7 +100,7 @@ pub(crate) struct Delete {
 /// Runs a quota verb.
 ///
 /// # Errors
-/// What the broker refused, or that it cannot be reached.
+/// The broker refused the request or cannot be reached.
 pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
     match verb {
         Verb::List(args) => list(args),
@@ -110,7 +110,7 @@ pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
 }
 
 impl Entity {
-    /// Type and name of each part; without a name it is everybody who has no quota by name.
+    /// Type and name of each part; no name means the default.
     fn parts(&self) -> Vec<(&'static str, Option<&str>)> {
         let named = [
             ("user", self.user.as_deref(), self.default_user),
@@ -139,7 +139,7 @@ impl Entity {
     }
 }
 
-/// As people read it.
+/// The entity, for display.
 fn shown<'a>(parts: impl Iterator<Item = (&'a str, Option<&'a str>)>) -> String {
     let words = parts.map(|(kind, name)| format!("{kind} {}", name.unwrap_or("<default>")));
     words.collect::<Vec<_>>().join(", ")

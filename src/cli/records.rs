@@ -170,7 +170,7 @@ pub(crate) fn leader_of<'c>(
     cluster.broker(found.leader_id)
 }
 
-/// What a fetch asks for.
+/// The parameters of a fetch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wanted {
     /// Partition.
@@ -183,13 +183,13 @@ pub(crate) struct Wanted {
     pub(crate) bytes_max: i32,
 }
 
-/// What a fetch gave.
+/// The result of a fetch.
 pub(crate) struct Answer {
     /// Records from the wanted offset on.
     pub(crate) records: Vec<ReadRecord>,
-    /// Where to go on.
+    /// The offset to resume from.
     pub(crate) next_offset: i64,
-    /// End of what may be read now.
+    /// The end of the readable records.
     pub(crate) high_watermark: i64,
 }
 

@@ -1,7 +1,7 @@
-//! What to do about what the system said.
+//! Remedies for system errors.
 //!
 //! Owns: one remedy for each error of the system that an operator can meet with a data directory.
-//! Never: goes by where the error came up: the same lack has the same remedy everywhere.
+//! Never: depends on where the error occurred: the same cause has the same remedy everywhere.
 //! Invariants: `{dir}` in a remedy stands for the data directory.
 //! Source: docs/design/interface.md#errors; errno(3).
 
@@ -77,14 +77,14 @@ const ROWS: &[Row] = &[
     ),
 ];
 
-/// The remedy for whatever the system said at the root of `error`, if there is one.
+/// The remedy for the system error at the root of `error`, if there is one.
 pub(super) fn of(error: &(dyn Error + 'static)) -> Option<Remedy> {
     let errno = errno(error)?;
     let row = ROWS.iter().find(|(errnos, ..)| errnos.contains(&errno))?;
     Some((row.1, row.2))
 }
 
-/// What the system said, however deep it lies.
+/// The errno anywhere in the error's source chain.
 pub(super) fn errno(error: &(dyn Error + 'static)) -> Option<Errno> {
     let own = match (error.downcast_ref::<io::Error>(), error.downcast_ref()) {
         (Some(error), _) => match error.kind() {
@@ -99,7 +99,7 @@ pub(super) fn errno(error: &(dyn Error + 'static)) -> Option<Errno> {
     own.or_else(|| error.source().and_then(errno))
 }
 
-/// The text of `error`, with words instead of numbers of the system.
+/// The text of `error`, with errno values in words.
 pub(super) fn text(error: &(dyn Error + 'static)) -> String {
     let text = error.to_string();
     match errno(error) {

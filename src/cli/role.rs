@@ -60,7 +60,7 @@ pub(crate) struct Grant {
     remote: Remote,
 }
 
-/// What the entries say of one role.
+/// One role, as the entries define it.
 #[derive(Debug, Default)]
 struct Role {
     entries: usize,

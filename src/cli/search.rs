@@ -1,8 +1,8 @@
-//! `rapidmq search`: records that have something in them.
+//! `rapidmq search`: finds records by content.
 //!
-//! Owns: the verb; how far the search is, on standard error.
-//! Never: keeps a search running that nobody waits for.
-//! Invariants: what was found comes on standard output alone.
+//! Owns: the verb; progress on standard error.
+//! Never: leaves an abandoned search running.
+//! Invariants: standard output carries only the matches.
 //! Source: ADR-0016, docs/http.md#records.
 
 use clap::Args;
@@ -17,8 +17,8 @@ use crate::logging;
 pub(crate) struct Search {
     /// Topic.
     topic: String,
-    /// Conditions that must all hold: text, key:TEXT, header.NAME:TEXT, value.FIELD>5; behind `--`
-    /// also -CONDITION for not.
+    /// Conditions that must all hold: text, key:TEXT, header.NAME:TEXT, value.FIELD>5; after `--`,
+    /// -CONDITION negates one.
     #[arg(required = true)]
     filter: Vec<String>,
     /// Where to begin: start, 42, -1000, @-2h, @2026-11-20T10:00.
@@ -37,7 +37,7 @@ pub(crate) struct Search {
         value_name = "PLACE"
     )]
     to: String,
-    /// Stop after so many.
+    /// Stop after this many matches.
     #[arg(short, long, default_value = "100")]
     number: u16,
     #[command(flatten)]
@@ -102,7 +102,7 @@ fn tell(answer: &Value, event: &str) {
     );
     match event {
         "end" => output::remark(&text),
-        // The same line again, until there is an end.
+        // Overwrite the same line until the search ends.
         _ => output::remark(&format!("\x1b[2K{text}\x1b[1A")),
     }
 }

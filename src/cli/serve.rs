@@ -2,7 +2,7 @@
 //!
 //! Owns: the flags of a broker and their translation into settings.
 //! Never: starts threads itself; `boot` does.
-//! Invariants: a flag is the strongest source of its key.
+//! Invariants: a flag overrides every other source of its key.
 //! Source: docs/design/interface.md#conventions, docs/design/interface.md#first-start.
 
 mod access;
@@ -55,13 +55,13 @@ struct BrokerFlags {
     /// Address that clients are told to connect to.
     #[arg(long, value_name = "HOST:PORT")]
     kafka_advertise: Option<String>,
-    /// Speak TLS with broker.pem in this folder, as `rapidmq certs dev` writes it.
+    /// Enable TLS with broker.pem in this folder, as `rapidmq certs dev` writes it.
     #[arg(long, value_name = "DIR", conflicts_with = "tls_certificate")]
     tls: Option<String>,
-    /// Speak TLS on the Kafka listener, with this certificate and its private key (PEM).
+    /// Enable TLS on the Kafka listener, with this certificate and its private key (PEM).
     #[arg(long, value_name = "FILE")]
     tls_certificate: Option<String>,
-    /// Let only clients in that log in.
+    /// Require clients to log in.
     #[arg(long)]
     login: bool,
     /// Address and port for health checks, metrics and the broker's page; off for none.
@@ -157,7 +157,7 @@ pub(crate) fn dev(args: &Dev) -> Result<(), Failure> {
     if settings.origin("cores") == Origin::Default {
         config.cores_if_new = 1;
     }
-    // Without a directory of the developer's choice the data go with the process.
+    // Without an explicit directory, the data is deleted on exit.
     let temporary = match settings.origin("data-dir") {
         Origin::Default => Some(tempfile::Builder::new().prefix("rapidmq-dev-").tempdir()?),
         Origin::File | Origin::Environment | Origin::Flag => None,
@@ -207,7 +207,8 @@ fn run(
     boot::serve(config, greet).map_err(|error| start_failure::of(&error, &config.data_dir))
 }
 
-/// Reads keys and certificates with the memory closed. A broker without secrets opens it again, and stays easy to profile.
+/// Reads keys and certificates while the process is not dumpable. A broker without secrets undoes
+/// that, and stays easy to profile.
 fn load(settings: &Settings) -> Result<ServeConfig, Failure> {
     let hidden = secrets::hide();
     let config = logins::configure(serve_config(settings)?, settings)?;
@@ -230,7 +231,7 @@ fn load(settings: &Settings) -> Result<ServeConfig, Failure> {
     Ok(config)
 }
 
-/// From settings to what `boot` needs.
+/// Translates the settings for `boot`.
 ///
 /// # Errors
 /// An address that does not resolve or means nothing to clients.
@@ -286,7 +287,7 @@ fn broker_config(settings: &Settings, listeners: &[Listener]) -> BrokerConfig {
 }
 
 fn data_dir(settings: &Settings) -> Result<PathBuf, Failure> {
-    // As a variable that a script left empty.
+    // This happens when a script leaves a variable empty.
     let named = settings.optional("data-dir").map(PathBuf::from);
     named.ok_or_else(|| {
         Failure::new(Kind::Usage, "data-dir is empty and names no directory")
@@ -294,7 +295,7 @@ fn data_dir(settings: &Settings) -> Result<PathBuf, Failure> {
     })
 }
 
-/// Where to listen, and what clients are told if that is not the address.
+/// The listen address, and the advertised address if it differs.
 fn addresses(
     settings: &Settings,
     [listen, advertise]: [&str; 2],
@@ -312,7 +313,7 @@ fn addresses(
         let fix = "give an address that they reach with --kafka-advertise HOST:PORT";
         Failure::new(Kind::Usage, what).why(why).fix(fix)
     })?;
-    // As in Kafka a name is told as it is, and clients resolve it.
+    // As in Kafka, a host name is advertised unresolved.
     let name = listen.ip().is_none().then_some(listen);
     Ok((resolved, name))
 }
@@ -345,10 +346,10 @@ fn resolve(listen: &Endpoint) -> Result<SocketAddr, Failure> {
     .fix("use an address of this machine, or 0.0.0.0:9092 for all of them"))
 }
 
-/// Whether a broker could be started with these settings, as far as they tell.
+/// Validates the settings without starting a broker.
 ///
 /// # Errors
-/// What a start would refuse.
+/// A start would refuse them.
 pub(crate) fn check(settings: &Settings) -> Result<(), Failure> {
     load(settings).map(drop)
 }

@@ -1,7 +1,7 @@
-//! Why a broker did not start, in the words of the command line.
+//! Startup errors as command-line failures.
 //!
 //! Owns: the remedy for each cause.
-//! Never: hides the cause, or takes the place where it came up for the cause.
+//! Never: hides the cause, or confuses it with the place where it surfaced.
 //! Invariants: every cause has a fix, and it is about that cause.
 //! Source: docs/design/interface.md#errors.
 
@@ -50,7 +50,8 @@ pub(super) fn of(error: &BootError, data_dir: &Path) -> Failure {
 
 fn remedy(error: &BootError) -> Remedy {
     match error {
-        // What the system says here is about an address, a file or a feature, not about the data directory.
+        // These system errors are about an address, a file or a feature, not about the data
+        // directory.
         BootError::Listen(refused) => listening(refused),
         BootError::Http(_) => (
             Kind::Unavailable,

@@ -22,17 +22,17 @@ use super::{Remote, wire_error};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Make a token and show it once.
+    /// Create a token and show it once.
     Create(Create),
     /// List your tokens; an administrator sees all.
     List(Remote),
-    /// End a token, and the connections that logged in with it.
+    /// Revoke a token and close the connections that logged in with it.
     Revoke(Revoke),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Create {
-    /// How long it holds, 366d at most.
+    /// Lifetime, at most 366d.
     #[arg(long, default_value = "30d", value_name = "DURATION")]
     ttl: String,
     /// Allow only what both its user and this role may do; repeatable.
@@ -59,7 +59,7 @@ pub(crate) struct Revoke {
 /// Runs a token verb.
 ///
 /// # Errors
-/// What the broker refused, or that it cannot be reached.
+/// The broker refused the request or cannot be reached.
 pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
     match verb {
         Verb::Create(args) => create(args),

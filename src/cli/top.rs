@@ -31,7 +31,7 @@ pub(crate) struct Top {
     asked: Asked,
 }
 
-/// What was asked for one picture.
+/// The data for one frame.
 struct Seen {
     cluster: Value,
     history: Value,
@@ -122,7 +122,7 @@ fn watch(terminal: &mut DefaultTerminal, http: &Http, mut seen: Seen) -> Result<
         }
         match Seen::ask(http) {
             Ok(news) => (seen, trouble) = (news, None),
-            // It may come back: old values stay.
+            // The broker may come back, so keep the old values.
             Err(failure) => trouble = Some(failure.to_string()),
         }
     }

@@ -1,7 +1,7 @@
 //! `rapidmq topic`: create, list, describe, alter, delete.
 //!
 //! Owns: the topic verbs.
-//! Never: deletes without `--yes` on a terminal being unnecessary: the verb names the topics itself.
+//! Never: deletes a topic that the command does not name.
 //! Invariants: every requested topic is reported, failed or not.
 //! Source: docs/design/interface.md#conventions, docs/design/kafka.md#configs.
 
@@ -120,7 +120,7 @@ pub(crate) struct Delete {
 /// Runs a topic verb.
 ///
 /// # Errors
-/// What the broker refused, or that it cannot be reached.
+/// The broker refused the request or cannot be reached.
 pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
     match verb {
         Verb::Create(args) => create(args),

@@ -1,6 +1,6 @@
 //! `rapidmq txn`: list, describe, abort.
 //!
-//! Owns: which transactions are open, which of them nobody will end, and how they are ended.
+//! Owns: finding open and hanging transactions, and aborting them.
 //! Never: ends one that its producer may still end, unless it is named.
 //! Invariants: a transaction hangs if a partition waits for its end and no coordinator knows of it.
 //! Source: docs/design/interface.md#conventions, docs/design/kafka.md#transactions; KIP-664.
@@ -28,29 +28,29 @@ use super::{Remote, clock, wire_error};
 
 /// Transactional ids that one request describes.
 const DESCRIBED_MAX: usize = 1_000;
-/// Error of a transaction whose partitions are still being told how the last one ended.
+/// The error while the previous transaction's markers are still being written.
 const CONCURRENT: i16 = 51;
-/// State of a transaction that is committed, and its partitions do not all know it.
+/// The state of a committed transaction whose markers are still pending.
 const COMMITTED: &str = "PrepareCommit";
-/// How long partitions are waited for, and how long between two questions.
+/// The timeout and polling interval for waiting on partitions.
 const PATIENCE: Duration = Duration::from_secs(30);
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
-/// What a transaction that nobody will end is called.
+/// The displayed state of a transaction that no coordinator will end.
 const HANGING: &str = "Hanging";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// List transactions, those that hang first.
+    /// List transactions, hanging ones first.
     List(List),
     /// Show producer, age and partitions of a transactional id.
     Describe(Describe),
-    /// End a transaction that its producer does not end.
+    /// Abort a transaction that its producer has left open.
     Abort(Abort),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Only what is open, being completed, or hangs.
+    /// Only open, completing and hanging transactions.
     #[arg(long)]
     open: bool,
     #[command(flatten)]
@@ -67,10 +67,10 @@ pub(crate) struct Describe {
 
 #[derive(Debug, Args)]
 pub(crate) struct Abort {
-    /// Transactional id: its open transaction is aborted, and its producer has to begin anew.
+    /// Transactional id: its open transaction is aborted, and its producer must initialize again.
     #[arg(required_unless_present = "partition", conflicts_with = "partition")]
     id: Option<String>,
-    /// Aborts what hangs in this partition instead.
+    /// Abort the hanging transactions of this partition instead.
     #[arg(long, value_name = "TOPIC/PARTITION")]
     partition: Option<String>,
     /// Do not ask, although the context is marked production.
@@ -83,7 +83,7 @@ pub(crate) struct Abort {
 /// Runs a transaction verb.
 ///
 /// # Errors
-/// What the broker refused, or that it cannot be reached.
+/// The broker refused the request or cannot be reached.
 pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
     match verb {
         Verb::List(args) => list(args),
@@ -191,7 +191,7 @@ fn abort(args: &Abort) -> Result<(), Failure> {
     }
 }
 
-/// Whoever begins with a transactional id aborts what was left open and fences its producer.
+/// Initializing a transactional id aborts its open transaction and fences its producer.
 fn abort_known(args: &Abort, id: &str) -> Result<(), Failure> {
     args.remote.confirm(
         "aborts a transaction and fences its producer",
@@ -277,7 +277,7 @@ fn known(cluster: &mut Cluster) -> Result<Vec<TransactionState>, Failure> {
             let mut request = DescribeTransactionsRequest::default();
             request.transactional_ids = ids.to_vec();
             let response = broker.call(&request)?;
-            // One that was forgotten meanwhile is none.
+            // Skip an id that expired meanwhile.
             let found = response.transaction_states.into_iter();
             known.extend(found.filter(|state| state.error_code == 0));
         }
@@ -296,8 +296,9 @@ fn described(cluster: &mut Cluster, id: &str) -> Result<TransactionState, Failur
     Ok(state)
 }
 
-/// Every transactional id, and what hangs: transactions that a partition waits for and no coordinator knows. The partitions are
-/// asked before and after: what began or ended meanwhile does not hang.
+/// Every transactional id, and the hanging transactions: open in a partition but unknown to any
+/// coordinator. Partitions are queried before and after, to exclude transactions that began or
+/// ended meanwhile.
 fn look(cluster: &mut Cluster) -> Result<(Vec<TransactionState>, Vec<Open>), Failure> {
     let before = opened(cluster)?;
     let known = known(cluster)?;
@@ -309,7 +310,7 @@ fn look(cluster: &mut Cluster) -> Result<(Vec<TransactionState>, Vec<Open>), Fai
     Ok((known, hanging))
 }
 
-/// What is open in a partition and in no transaction.
+/// Transactions that are open in a partition but unknown to the coordinators.
 fn unknown(mut open: Vec<Open>, known: &[TransactionState]) -> Vec<Open> {
     let alive: BTreeSet<(i64, String)> = known
         .iter()

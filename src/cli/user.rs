@@ -1,6 +1,6 @@
-//! `rapidmq user`: those who log in.
+//! `rapidmq user`: user management.
 //!
-//! Owns: how a password is chosen or read; what is told of users.
+//! Owns: how a password is chosen or read; how users are listed.
 //! Never: sends a password: it is hashed here.
 //! Invariants: a password that we chose is shown once.
 //! Source: docs/design/security.md#authentication; KIP-554.
@@ -30,7 +30,7 @@ const MECHANISMS: [(i8, Mechanism); 2] = [(1, Mechanism::ScramSha256), (2, Mecha
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Make a user, or give one a new password.
+    /// Create a user, or give one a new password.
     Create(Create),
     /// List the users.
     List(List),
@@ -42,7 +42,7 @@ pub(crate) enum Verb {
 pub(crate) struct Create {
     /// Name.
     name: String,
-    /// File with the new password; without it one is made and shown.
+    /// File with the new password; without it one is generated and shown.
     #[arg(long, value_name = "FILE")]
     new_password_file: Option<PathBuf>,
     #[command(flatten)]
@@ -69,7 +69,7 @@ pub(crate) struct Delete {
 /// Runs a user verb.
 ///
 /// # Errors
-/// What the broker refused, or that it cannot be reached.
+/// The broker refused the request or cannot be reached.
 pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
     match verb {
         Verb::Create(args) => create(args),

@@ -1,7 +1,7 @@
-//! What `rapidmq dev` says on a terminal once it serves.
+//! The banner that `rapidmq dev` prints on a terminal.
 //!
 //! Owns: the words, and the commands to copy.
-//! Never: says what does not hold: whoever starts here takes it for the truth about the broker.
+//! Never: states anything untrue: new users rely on it.
 //! Invariants: at most twelve lines of 80 columns, unless a path is very long.
 //! Source: none; it is what a first start has to tell.
 
@@ -14,17 +14,17 @@ use shards::disk::ballast::is_in_memory;
 use crate::boot::Serving;
 use crate::boot::listeners::{Bound, Listener, Login};
 
-/// What a client verb connects to if nobody says where.
+/// The default address of client verbs.
 const USUAL: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9092);
 
 pub(super) struct Welcome<'a> {
     /// Where the data are.
     pub(super) data: &'a Path,
-    /// Whether they go with the process.
+    /// Whether the data is deleted on exit.
     pub(super) is_temporary: bool,
     /// Whether the HTTP port speaks TLS.
     pub(super) has_https: bool,
-    /// What is wrong with it, if other machines reach it.
+    /// The protection that it lacks, if other machines can reach it.
     pub(super) http_lack: Option<&'static str>,
     /// The file with the first user's password, if clients must log in.
     pub(super) password: Option<&'a Path>,
@@ -67,7 +67,7 @@ impl Welcome<'_> {
         lines.join("\n")
     }
 
-    /// Flags without which a client verb is not let in.
+    /// The flags that a client verb needs to connect.
     fn credentials(&self, listener: &Listener) -> String {
         let files = match (listener.has_tls, listener.login.has_certificate()) {
             (true, true) => " --authority FILE --identity FILE",
@@ -76,7 +76,7 @@ impl Welcome<'_> {
         };
         let password = self.password.filter(|_| listener.login.has_sasl());
         let login = password.map_or_else(String::new, |password| {
-            // The file goes when the password is changed.
+            // The file is removed when the password is changed.
             match password.exists() {
                 true => format!(" --as admin --password-file '{}'", password.display()),
                 false => " --as admin --password-file FILE".to_owned(),
@@ -101,7 +101,7 @@ impl Welcome<'_> {
     }
 }
 
-/// The protection of the first listener, unless some listener is open to strangers.
+/// The protection of the first listener, unless some listener is unprotected.
 fn security(listeners: &[Bound]) -> String {
     if let Some(lack) = listeners.iter().find_map(|bound| bound.listener.lack()) {
         return format!("INSECURE: {lack}, and other machines can connect");
@@ -126,19 +126,19 @@ fn own_address(kafka: SocketAddr) -> SocketAddr {
     SocketAddr::new(ip, kafka.port())
 }
 
-/// This program as a shell in any folder finds it.
+/// The command that runs this program from any folder.
 fn program() -> String {
     let called = std::env::args_os().next();
     let called = called.unwrap_or_else(|| OsString::from("rapidmq"));
     let path = match Path::new(&called).components().count() {
-        // Found by its name, and so will be the next.
+        // It was found through PATH, so the bare name works.
         0 | 1 => Path::new(&called).to_owned(),
         _ => std::path::absolute(&called).unwrap_or_else(|_| called.into()),
     };
     quoted(&path.to_string_lossy())
 }
 
-/// `word` as a shell takes it for one.
+/// Quotes `word` for a shell.
 fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "/._-+@%:,".contains(c);
     match word.chars().all(is_plain) {

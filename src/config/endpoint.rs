@@ -1,6 +1,6 @@
-//! HOST:PORT as people write it, those who come from Kafka included.
+//! HOST:PORT syntax, including Kafka's forms.
 //!
-//! Owns: taking host and port apart, and what makes no sense as the address that clients are told.
+//! Owns: parsing host and port, and rejecting addresses that cannot be advertised.
 //! Never: resolves a name: clients do, and theirs may differ from ours.
 //! Invariants: an IPv6 address has no brackets here; it gets them wherever a port follows it.
 //! Source: Kafka's `advertised.listeners`: a host of letters, digits and `-._%:`; port 0 is the listener's port.
@@ -20,10 +20,10 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
-    /// Takes `text` apart. `PLAINTEXT://` may stand before it, as in Kafka's configuration.
+    /// Parses `text`. A `PLAINTEXT://` prefix is allowed, as in Kafka's configuration.
     ///
     /// # Errors
-    /// One sentence: why that is no host and port.
+    /// One sentence that says why the text is invalid.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let plain = without_protocol(text)?;
         if plain.contains(',') {
@@ -46,13 +46,13 @@ impl Endpoint {
         })
     }
 
-    /// The address, if the host is one and no name; without its scope.
+    /// The IP address without its scope; `None` if the host is a name.
     pub(crate) fn ip(&self) -> Option<IpAddr> {
         let address = self.host.split('%').next().unwrap_or_default();
         address.parse().ok().map(|ip: IpAddr| ip.to_canonical())
     }
 
-    /// Refuses what no client could connect to.
+    /// Refuses an address that no client could connect to.
     ///
     /// # Errors
     /// One sentence: why not.
@@ -74,7 +74,7 @@ impl Endpoint {
         Err(why.to_owned())
     }
 
-    /// Whether only clients on the same machine get there.
+    /// Whether only clients on the same machine can reach it.
     pub(crate) fn is_local(&self) -> bool {
         let is_name = self.host == "localhost" || self.host.ends_with(".localhost");
         is_name || self.ip().is_some_and(|ip| ip.is_loopback())

@@ -1,16 +1,16 @@
-//! Environment variables under our prefix: ours, or of somebody who uses the same one.
+//! Environment variables with our prefix, which other software may also use.
 //!
 //! Owns: telling them apart.
 //! Never: takes a variable for a key because it looks like one.
-//! Invariants: a misspelt key is an error as everywhere; what is nobody's key is named in a line and does not keep a broker
-//! from starting, because others fill the environment, too.
+//! Invariants: a misspelt key is an error; any other unknown variable is logged and does not
+//! prevent a start, because the environment is shared.
 //! Source: Kubernetes sets variables for every service of a namespace, docker for every link; docs/design/interface.md#conventions.
 
 use std::ffi::OsStr;
 
 use super::keys::{self, Key};
 
-/// Before every variable that is meant for us.
+/// The prefix of our variables.
 const PREFIX: &str = "RAPIDMQ_";
 
 /// Variables with this prefix that are not configuration keys.
@@ -25,20 +25,20 @@ const OTHERS: &[&str] = &[
     "USER",
 ];
 
-/// Whose a variable is.
+/// The owner of a variable.
 #[derive(Debug, PartialEq)]
 pub(super) enum Owner {
     /// A key's.
     Key(&'static Key),
-    /// That of this key of a named listener.
+    /// It sets this key of a named listener.
     Listener(String),
     /// Another part of this program, or not under our prefix at all.
     Else,
     /// Kubernetes or docker set it, because there is a service whose name begins like ours.
     Service,
-    /// Nobody's we know, and so near to a key's that this one is meant.
+    /// Unknown, but close enough to be a misspelling of this key.
     Misspelt(&'static Key),
-    /// Nobody's we know; the nearest key is no more than a guess.
+    /// Unknown; the nearest key is only a guess.
     Unknown(&'static Key),
 }
 
@@ -48,7 +48,7 @@ pub(super) fn variable_of(key: &Key) -> String {
     format!("{PREFIX}{}", name.to_ascii_uppercase())
 }
 
-/// Whose `variable` is, which has `value`.
+/// Classifies `variable`, which has `value`.
 pub(super) fn owner(variable: &OsStr, value: &OsStr) -> Owner {
     let variable = variable.to_string_lossy();
     let Some(rest) = variable.strip_prefix(PREFIX) else {
@@ -67,7 +67,7 @@ pub(super) fn owner(variable: &OsStr, value: &OsStr) -> Owner {
     let Some((key, distance)) = keys::nearest(&name) else {
         return Owner::Else;
     };
-    // One letter in four or more, two at the most: a short name is soon near to anything.
+    // Allow one wrong letter in four, and at most two: a short name is close to almost anything.
     let is_misspelt = distance <= 2 && distance * 4 <= name.len();
     match distance {
         0 => Owner::Key(key),
@@ -77,9 +77,10 @@ pub(super) fn owner(variable: &OsStr, value: &OsStr) -> Owner {
     }
 }
 
-/// Whether Kubernetes or docker makes such a variable, for a service or container with our name or one that goes on after it.
+/// Whether Kubernetes or docker makes such a variable, for a service or container whose name starts
+/// with ours.
 fn is_of_service(rest: &str, value: &str) -> bool {
-    // A service `rapidmq-kafka` has `KAFKA_` before what one called `rapidmq` has.
+    // A service `rapidmq-kafka` has the variables of `rapidmq` with an extra `KAFKA_`.
     let ends = std::iter::once(rest).chain(
         rest.match_indices('_')
             .filter_map(|(at, _)| rest.get(at + 1..)),
@@ -99,7 +100,8 @@ fn is_made_for_service(end: &str, value: &str) -> bool {
     match end {
         "SERVICE_HOST" | "SERVICE_PORT" => true,
         "PORT" => value.contains("://"),
-        // Of a link: `/this-container/its-name`, and what the other container has in its environment.
+        // A docker link sets `/this-container/its-name` and copies the other container's
+        // environment.
         "NAME" => value.starts_with('/'),
         _ => end.starts_with("SERVICE_PORT_") || end.starts_with("ENV_"),
     }

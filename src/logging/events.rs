@@ -1,8 +1,8 @@
 //! The newest lines of the log as data.
 //!
 //! Owns: [`Recorder`], which sees every event that is logged.
-//! Never: makes whoever logs wait; depends on how the log looks.
-//! Invariants: there is room for the newest `EVENTS_MAX`; the oldest make way.
+//! Never: blocks the caller; depends on the log's format.
+//! Invariants: the newest `EVENTS_MAX` events are kept.
 //! Source: docs/design/gateway.md#health-and-alerts.
 
 use std::error::Error;
@@ -17,7 +17,7 @@ use tracing::field::{Field, Visit};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
 
-/// Both ends of a bounded queue: whoever finds it full takes the oldest out.
+/// Both ends of a bounded queue. A sender that finds it full drops the oldest event.
 #[derive(Clone, Debug)]
 pub(super) struct Recorder {
     news: Sender<Event>,
@@ -32,7 +32,7 @@ impl Default for Recorder {
 }
 
 impl Recorder {
-    /// What came since the last call, oldest first.
+    /// The events since the last call, oldest first.
     pub(super) fn take(&self) -> Vec<Event> {
         self.waiting.try_iter().take(EVENTS_MAX).collect()
     }
@@ -41,7 +41,7 @@ impl Recorder {
         let Err(refused) = self.news.try_send(event) else {
             return;
         };
-        // With many threads at it at once this one may still find no room; then its event is one of the many.
+        // Under contention the queue may be full again; this event is then dropped.
         self.waiting.try_recv().ok();
         self.news.try_send(refused.into_inner()).ok();
     }
@@ -82,7 +82,7 @@ struct Details {
 impl Details {
     fn text(&mut self, field: &Field, value: std::fmt::Arguments<'_>) {
         let mut text = Short::default();
-        // It ends early when there is enough.
+        // Formatting stops early at the bound.
         write!(text, "{value}").ok();
         match field.name() {
             "message" => self.message = text.0,

@@ -1,7 +1,7 @@
-//! Lines on their way to where they are written.
+//! The queue of log lines.
 //!
 //! Owns: the queue, its bound, the thread that empties it, the count of lines that were lost.
-//! Never: makes whoever has a line wait; tries a line again that could not be written.
+//! Never: blocks a sender; retries a failed line.
 //! Invariants: lines are written in the order they came, each whole or counted as lost; a line that was cut off by an
 //! error is ended before the next one begins.
 //! Source: docs/design/interface.md#first-start.
@@ -17,7 +17,7 @@ use crossbeam_channel::{Receiver, Sender};
 /// a while misses nothing, and one that never reads costs no more than this.
 const WAITING_BYTES_MAX: usize = 4 << 20;
 
-/// What a line costs besides its text, bytes: short ones are bounded, too.
+/// Overhead charged per line, in bytes, so that short lines are bounded too.
 const LINE_BYTES: usize = 64;
 
 #[derive(Debug)]
@@ -31,11 +31,11 @@ enum Item {
 struct Counts {
     /// Bytes that wait.
     waiting: AtomicUsize,
-    /// Lines that nobody will read.
+    /// Dropped lines.
     lost: AtomicU64,
 }
 
-/// The way to the thread that writes.
+/// A handle to the writer thread.
 #[derive(Clone, Debug)]
 pub(super) struct Lines {
     items: Sender<Item>,
@@ -43,7 +43,7 @@ pub(super) struct Lines {
 }
 
 impl Lines {
-    /// Starts the thread, which writes to `sink`; `loss` words the line that says how many were lost.
+    /// Starts the thread, which writes to `sink`; `loss` formats the report of lost lines.
     ///
     /// # Errors
     /// The system gives no more threads.
@@ -67,7 +67,7 @@ impl Lines {
         Ok(Self { items, counts })
     }
 
-    /// Takes a line, its end included, or counts it as lost if too much waits.
+    /// Queues a line with its newline, or counts it as lost if the queue is full.
     pub(super) fn take(&self, line: &[u8]) {
         let cost = line.len() + LINE_BYTES;
         let before = self.counts.waiting.fetch_add(cost, Ordering::Relaxed);
@@ -96,9 +96,9 @@ struct Writer<S, L> {
     sink: S,
     loss: L,
     counts: Arc<Counts>,
-    /// Lost lines that were spoken of.
+    /// Lost lines already reported.
     said: u64,
-    /// Whether the last line ended before its end.
+    /// Whether the last line was cut off.
     is_cut: bool,
 }
 
@@ -113,20 +113,21 @@ impl<S: Write, L: Fn(u64) -> Vec<u8>> Writer<S, L> {
                     if !is_written {
                         self.counts.lost.fetch_add(1, Ordering::Relaxed);
                     } else if items.is_empty() {
-                        // Only now: with more to come it would be one line of loss for each that is written.
+                        // Report only when the queue is empty. Otherwise every line would be
+                        // followed by a loss report.
                         self.own_up();
                     }
                 }
                 Item::Flush(done) => {
                     self.own_up();
-                    // Whoever asked may have given up.
+                    // The caller may have timed out.
                     done.send(()).ok();
                 }
             }
         }
     }
 
-    /// Says how many lines were lost since that was last said, if it can be said.
+    /// Reports the lines lost since the last report, if writing works.
     fn own_up(&mut self) {
         let lost = self.counts.lost.load(Ordering::Relaxed);
         if lost > self.said {

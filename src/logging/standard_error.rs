@@ -1,9 +1,9 @@
 //! Standard error as the log uses it.
 //!
-//! Owns: writing to its descriptor past the lock of `std::io::stderr`: that would be held while a write waits, and whoever
-//! else wants to say something would wait with it.
-//! Never: gives a line up because its reader is slow; has a descriptor of its own: a log service gives a socket, and all
-//! sockets but the standard ones are shut down when the process must end.
+//! Owns: writing to its descriptor without the lock of `std::io::stderr`, which a blocked write
+//! would hold against other threads.
+//! Never: drops a line because its reader is slow; has a descriptor of its own: a log service gives
+//! a socket, and all sockets but the standard ones are shut down when the process must end.
 //! Invariants: none.
 //! Source: write(2), pipe(7).
 
@@ -20,7 +20,8 @@ impl Write for StandardError {
         let output = io::stderr();
         loop {
             match rustix::io::write(&output, bytes) {
-                // Whoever gave us the descriptor uses it without waiting; it is shared, so it stays that way.
+                // The inherited descriptor is non-blocking. It is shared, so its mode must not
+                // change.
                 Err(Errno::AGAIN) => {
                     poll(&mut [PollFd::new(&output, PollFlags::OUT)], None)?;
                 }

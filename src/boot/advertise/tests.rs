@@ -1,4 +1,4 @@
-//! What clients are told, on machines of every kind.
+//! Tests of the advertised address on different machines.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -49,7 +49,7 @@ pub(crate) enum Answer {
 /// A request, with the connection that waits for its answer if there is one.
 type Request = Option<UnixStream>;
 
-/// Connects those who ask for reloads, or show their state, with the thread.
+/// A handle to the reload thread, for requesting reloads and reading their state.
 #[derive(Clone, Debug)]
 pub(crate) struct Reloads {
     ask: Sender<Request>,
@@ -138,7 +138,8 @@ impl<A: Fn(AuditEvent) + Send + 'static> Reloader<A> {
         let mut refusal = None;
         loop {
             let request = self.reloads.asked.recv_timeout(LOOK_EVERY).ok();
-            // Refused files are tried again at every look: a certificate that is not valid yet becomes valid.
+            // Refused files are tried again at every check: a certificate that is not valid yet
+            // becomes valid.
             let in_use = (request.is_none() && refusal.is_none()).then_some(self.in_use);
             let Some(result) = self.reload_unless(in_use).transpose() else {
                 continue;
@@ -159,7 +160,7 @@ impl<A: Fn(AuditEvent) + Send + 'static> Reloader<A> {
         }
     }
 
-    /// Gives the new certificate in words, or `None` if the files have this digest.
+    /// Returns a description of the new certificate, or `None` if the files have this digest.
     fn reload_unless(&mut self, unchanged: Option<u64>) -> Result<Option<String>, String> {
         let contents = self.files.read().map_err(|error| error.to_string())?;
         let (found, now) = (digest(&contents), clock::since_epoch());

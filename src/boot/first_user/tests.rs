@@ -1,6 +1,6 @@
 //! The first user's password.
 //!
-//! Owns: what a start that was broken off leaves.
+//! Owns: the leftovers of an interrupted start.
 //! Never: part of the product.
 //! Invariants: a folder of its own each time.
 //! Source: docs/design/security.md#authentication.

@@ -117,7 +117,7 @@ pub(super) fn delete(cluster: &mut Cluster, acls: Vec<Acl>) -> Result<Vec<Acl>, 
     Ok(removed)
 }
 
-/// What the broker's configuration says about rights.
+/// The broker's authorization settings.
 pub(super) fn policy(cluster: &mut Cluster) -> Result<Policy, Failure> {
     let mut request = MetadataRequest::default();
     request.topics = Some(Vec::new());

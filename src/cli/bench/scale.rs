@@ -2,7 +2,7 @@
 //!
 //! Owns: its flags, the brokers that it starts for `--cores`.
 //! Never: leaves a topic, a broker or a directory behind that it made.
-//! Invariants: what was measured is told, whatever comes after it.
+//! Invariants: completed measurements are reported even if a later one fails.
 //! Source: docs/design/gateway.md#console.
 
 use std::fs;
@@ -28,9 +28,9 @@ use crate::cli::failure::{Failure, Kind};
 use crate::cli::output::{self, Format};
 use crate::cli::{Remote, clock};
 
-/// What a broker of its own may take to start.
+/// Startup timeout of a spawned broker.
 const START_TIME_MAX: Duration = Duration::from_secs(60);
-/// How often it is looked for.
+/// The polling interval while it starts.
 const LOOK: Duration = Duration::from_millis(20);
 /// Lowest priority.
 const NICEST: i32 = 19;
@@ -58,7 +58,7 @@ impl From<Pick> for Pattern {
 
 #[derive(Debug, Args)]
 pub(crate) struct Scale {
-    /// What clients do; several with commas between.
+    /// Client patterns, comma separated.
     #[arg(
         long,
         value_enum,
@@ -66,7 +66,7 @@ pub(crate) struct Scale {
         default_value = "steady,pipeline,batches,delivery,fan-out"
     )]
     pattern: Vec<Pick>,
-    /// Bytes of a record's value; several with commas between.
+    /// Value sizes in bytes, comma separated.
     #[arg(
         short = 's',
         long,
@@ -75,7 +75,7 @@ pub(crate) struct Scale {
         value_name = "BYTES"
     )]
     record_size: Vec<usize>,
-    /// Producing connections; several with commas between. From three on a limit is projected.
+    /// Numbers of producing connections, comma separated. With three or more, a limit is projected.
     #[arg(
         short,
         long,
@@ -84,10 +84,10 @@ pub(crate) struct Scale {
         value_name = "COUNT"
     )]
     connections: Vec<usize>,
-    /// Data cores; a broker of its own is started for each, in place of the one at --bootstrap.
+    /// Numbers of data cores; a separate broker is started for each, instead of using --bootstrap.
     #[arg(long, value_delimiter = ',', value_name = "COUNT", value_parser = value_parser!(u16).range(1..=1024))]
     cores: Vec<u16>,
-    /// Topic that is made for each measurement and removed after it.
+    /// Topic that is created for each measurement and removed after it.
     #[arg(short, long)]
     topic: Option<String>,
     /// Partitions of the topic.
@@ -102,7 +102,7 @@ pub(crate) struct Scale {
     /// Time before each measurement.
     #[arg(long, default_value = "500ms", value_name = "DURATION")]
     warmup: String,
-    /// Price of the machine for any time, in any currency, to divide by what it can do.
+    /// Price of the machine, for any period and currency; it is divided by the measured capacity.
     #[arg(long)]
     price: Option<f64>,
     /// Process of the broker on this machine, for its CPU time.
@@ -130,7 +130,7 @@ pub(super) fn run(args: &Scale) -> Result<(), Failure> {
     let loads = loads(args)?;
     let mut steps = Vec::new();
     let measured = measure(args, &loads, &mut steps);
-    // What was measured counts, also when the next load broke off.
+    // Report completed measurements even if the next load failed.
     if !steps.is_empty() {
         if let (Some(path), Some(form)) = (&args.report, form) {
             fs::write(path, form(&steps, args.price)?)?;
@@ -159,7 +159,7 @@ fn loads(args: &Scale) -> Result<Vec<(Pattern, Load)>, Failure> {
         for size in &args.record_size {
             for connections in &args.connections {
                 let load = pattern.load(*size, *connections, &common);
-                // Better now than after half of them.
+                // Validate all loads before running any.
                 load.check().map_err(failure)?;
                 loads.push((pattern, load));
             }
@@ -181,7 +181,7 @@ fn measure(args: &Scale, loads: &[(Pattern, Load)], steps: &mut Vec<Step>) -> Re
     let (process, path) = (Arc::clone(&running), directory.path().to_owned());
     when_stopped(move || {
         kill(process.load(Ordering::Acquire));
-        // What cannot be removed is in sight.
+        // A directory that cannot be removed stays visible to the user.
         fs::remove_dir_all(path).ok();
     })?;
     for cores in &args.cores {
@@ -250,7 +250,7 @@ fn form_of(path: &Path) -> Result<Form, Failure> {
     }
 }
 
-/// Does this if somebody ends the command, which ends then.
+/// Runs this cleanup and exits if the command is interrupted.
 fn when_stopped(clean: impl FnOnce() + Send + 'static) -> Result<(), Failure> {
     let mut signals = Signals::new([SIGINT, SIGTERM])?;
     let listener = thread::Builder::new().name("rapidmq-signals".to_owned());
@@ -272,7 +272,7 @@ fn kill(process: u32) {
 struct Own<'a> {
     process: Child,
     directory: PathBuf,
-    /// Its number as long as it lives.
+    /// Its process id while it runs.
     running: &'a AtomicU32,
 }
 
@@ -301,7 +301,7 @@ impl<'a> Own<'a> {
         })
     }
 
-    /// Where it serves, as soon as it does.
+    /// Waits until it serves and returns its address.
     fn target(&self) -> Result<Target, Failure> {
         let ready = self.directory.join("ready");
         let until = clock::now() + START_TIME_MAX;

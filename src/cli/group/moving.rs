@@ -26,10 +26,12 @@ use crate::cli::wire_error;
 pub(crate) struct Reset {
     /// Group id.
     group: String,
-    /// Where to: start, end, 42, -10 (before the end), +5 (after the start), @-2h or @2026-11-20T10:00.
+    /// Target: start, end, 42, -10 (before the end), +5 (after the start), @-2h or
+    /// @2026-11-20T10:00.
     #[arg(long, allow_hyphen_values = true, value_name = "PLACE")]
     to: String,
-    /// Only this topic, all of its partitions; repeatable. Without it those where the group is now.
+    /// Only this topic, all of its partitions; repeatable. Defaults to the partitions where the
+    /// group has offsets.
     #[arg(long = "topic", value_name = "TOPIC")]
     topics: Vec<String>,
     /// Only show what would change.

@@ -1,8 +1,8 @@
 //! Data as YAML.
 //!
 //! Owns: the block form, for people who read it.
-//! Never: writes a text that YAML would take for something else without quotes.
-//! Invariants: what is written is read as the same data.
+//! Never: leaves a string unquoted that YAML would read as another type.
+//! Invariants: the output parses back to the same data.
 //! Source: YAML 1.2.2, of which JSON is a part: whatever is not plain is written as JSON.
 
 use serde_json::Value;
@@ -57,7 +57,7 @@ fn scalar(value: &Value) -> String {
     }
 }
 
-/// Words that stand for something else in one version of YAML or another.
+/// Words that some YAML version does not read as strings.
 const TAKEN: [&str; 9] = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"];
 
 fn is_plain(text: &str) -> bool {

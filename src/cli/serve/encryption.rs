@@ -1,6 +1,6 @@
 //! TLS of a broker, from its settings.
 //!
-//! Owns: the first reading of the files, and the words for what is wrong with them.
+//! Owns: the first reading of the files, and their error messages.
 //! Never: starts without TLS because a file is wrong; ignores a setting that would have kept a client out.
 //! Invariants: the error names the key and the file.
 //! Source: docs/design/security.md#tls.

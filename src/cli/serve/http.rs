@@ -14,7 +14,7 @@ use crate::boot::{HttpConfig, IfTaken, http_lack};
 use crate::cli::doctor;
 use crate::config::is_off;
 
-/// Where HTTP is answered; `None` if nowhere.
+/// The HTTP settings; `None` if HTTP is off.
 ///
 /// # Errors
 /// The address does not resolve.
@@ -62,7 +62,7 @@ pub(super) fn check(config: &ServeConfig, settings: &Settings) -> Result<(), Fai
         .fix("add --tls-certificate FILE and --login; or leave it on 127.0.0.1; or say --insecure on a trusted network"))
 }
 
-/// Whoever tries a second broker need not know of this port.
+/// Lets a second development broker start without configuring this port.
 pub(super) fn suit_a_developer(config: &mut ServeConfig, settings: &Settings) {
     if let Some(http) = &mut config.http
         && settings.origin("http-listen") == Origin::Default

@@ -1,4 +1,4 @@
-//! From the keys `login.*` and `oauth.*` to what the broker needs.
+//! Translates the keys `login.*` and `oauth.*` for the broker.
 //!
 //! Owns: which combinations are refused before the start.
 //! Never: uses the network; repeats a URL, which may hold a password.

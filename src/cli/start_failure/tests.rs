@@ -37,7 +37,7 @@ fn check(error: impl Into<BootError>, why: &str, fix: &str) {
     assert!(!text.contains("{dir}") && !text.contains("errno"), "{text}");
 }
 
-/// The same word of the system from every place that can pass it on.
+/// The same system error from every place that can return it.
 fn from_everywhere(errno: Errno) -> Vec<BootError> {
     let system = || io::Error::from(errno);
     let disk = match errno {

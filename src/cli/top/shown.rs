@@ -1,11 +1,11 @@
 //! Numbers as people read them in a terminal.
 //!
 //! Owns: three digits and a unit.
-//! Never: used where programs read.
+//! Never: used for machine-readable output.
 //! Invariants: none.
 //! Source: docs/design/interface.md#commands.
 
-/// Three digits that matter.
+/// Three significant digits.
 fn short(value: f64) -> String {
     match value {
         value if value >= 100.0 || value == 0.0 => format!("{value:.0}"),

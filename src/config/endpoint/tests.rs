@@ -1,4 +1,4 @@
-//! What people write for an address, and what Kafka makes of the same text.
+//! Tests of address syntax against Kafka's behaviour.
 
 use super::Endpoint;
 

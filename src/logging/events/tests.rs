@@ -1,4 +1,4 @@
-//! What is kept of an event.
+//! Tests of recorded events.
 //!
 //! Owns: types of fields, bounds.
 //! Never: part of the product.

@@ -1,4 +1,4 @@
-//! Readers that stand still, go away, or have no room.
+//! Tests with stalled, closed and full sinks.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use super::{LINE_BYTES, Lines, WAITING_BYTES_MAX};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Does with each write what it is told; once nobody tells it any more, it takes everything.
+/// A scripted sink. It accepts every write once its script has ended.
 struct Sink {
     orders: Receiver<io::Result<usize>>,
     written: Sender<Vec<u8>>,
@@ -50,7 +50,7 @@ fn rig() -> Rig {
 }
 
 impl Rig {
-    /// Everything that was written, after the sink takes what comes.
+    /// Unblocks the sink and returns everything that was written.
     fn text(self) -> String {
         drop(self.orders);
         assert!(self.lines.flush(PATIENCE));

@@ -1,4 +1,4 @@
-//! Which listeners the settings give, and which they may not.
+//! Tests of accepted and refused listener settings.
 
 use super::*;
 
