@@ -31,7 +31,7 @@ pub(crate) use needs::{Needs, On};
 pub(crate) use peer::Peer;
 pub(crate) use visitor::Visitor;
 
-/// What the HTTP thread keeps about logins.
+/// The login state of the HTTP thread.
 pub(crate) struct Access {
     pub(crate) policy: Policy,
     pub(crate) tls: Option<Arc<tls::Acceptor>>,
@@ -40,7 +40,8 @@ pub(crate) struct Access {
     shares: RefCell<shares::Shares>,
     lobby: RefCell<lobby::Lobby>,
     events: auditing::Queue,
-    /// One password is hashed at a time, so that strangers cannot occupy every helper thread.
+    /// One password is hashed at a time, so that unauthenticated clients cannot occupy every helper
+    /// thread.
     hashing: Arc<Semaphore>,
 }
 
@@ -67,7 +68,7 @@ impl Access {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Problem> {
         let turn = Arc::clone(&self.hashing).acquire_owned().await;
-        // The turn goes with the work, which goes on after its client has left.
+        // The permit moves into the job, which continues after its client has left.
         let done = spawn_blocking(move || {
             let _turn = turn;
             work()

@@ -1,8 +1,8 @@
-//! Telling people when something is wrong.
+//! Alerts and their notifications.
 //!
-//! Owns: rules, what fires, what was told to whom; all of it as data over HTTP.
-//! Never: tells a sink the same twice within four hours; keeps a secret: sinks name where it lies.
-//! Invariants: rules and sinks outlive the process; what fires is judged anew after a start.
+//! Owns: rules, firing alerts and delivery state, and their HTTP API.
+//! Never: repeats a notification to a sink within four hours; stores a secret: sinks only name it.
+//! Invariants: rules and sinks outlive the process; alerts are re-evaluated after a start.
 //! Source: docs/design/gateway.md#health-and-alerts.
 
 mod deliver;
@@ -36,31 +36,31 @@ use judge::{Alert, Place, judge};
 use rules::Rule;
 use sinks::Sink;
 
-/// How often rules are judged.
+/// How often rules are evaluated.
 const PAUSE: Duration = Duration::from_secs(15);
-/// How often a sink is told again of what still fires, s.
+/// The reminder interval for alerts that still fire, in seconds.
 const REMIND: i64 = 4 * 3_600;
-/// For how long a sink that does not answer is owed that an alert is over, s.
+/// How long a resolution is retried for an unreachable sink, in seconds.
 const OWED_TIME: i64 = 3_600;
-/// Alerts that are over and still shown.
+/// Resolved alerts that are still shown.
 const PAST_MAX: usize = 200;
 
-/// What outlives the process.
+/// The persistent state.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Kept {
     #[serde(default)]
     rules: BTreeMap<String, Rule>,
     #[serde(default)]
     sinks: BTreeMap<String, Sink>,
-    /// Patterns of series, and until when nobody is told of them, seconds since 1970.
+    /// Silenced series patterns, with their expiry in seconds since 1970.
     #[serde(default)]
     silences: BTreeMap<String, i64>,
 }
 
-/// What somebody is to be told.
+/// A notification.
 type News = Vec<(Place, Alert)>;
 
-/// What is wrong, and who hears of it.
+/// The alerts and their delivery state.
 #[derive(Debug, Default)]
 pub(crate) struct Alerts {
     kept: RefCell<Kept>,
@@ -68,14 +68,14 @@ pub(crate) struct Alerts {
     past: RefCell<VecDeque<(Place, Alert)>>,
     /// How the last delivery to each sink went.
     told: RefCell<BTreeMap<String, Result<(), String>>>,
-    /// Ends of alerts that a sink should have heard of.
+    /// Resolutions not yet delivered, by sink.
     owed: RefCell<BTreeMap<String, News>>,
-    /// Held by who changes what is kept.
+    /// Held while the persistent state changes.
     changing: Mutex<()>,
     changed: Notify,
 }
 
-/// Judges the rules as long as the thread lives.
+/// Evaluates the rules as long as the thread lives.
 pub(crate) async fn keep(desk: Rc<Desk>) {
     restore(&desk).await;
     let mut ticks = interval(PAUSE);
@@ -85,7 +85,7 @@ pub(crate) async fn keep(desk: Rc<Desk>) {
         tracing::debug!("TLS has a provider already");
     }
     loop {
-        // Whoever wrote a rule wants to see what it says.
+        // Evaluate a changed rule at once, so that its author sees the result.
         either(ticks.tick(), desk.alerts.changed.notified()).await;
         let second = desk.second();
         let news = desk.alerts.judge(&desk, second);
@@ -106,7 +106,7 @@ async fn restore(desk: &Desk) {
 }
 
 impl Alerts {
-    /// Rules that hold: those of the operator stand before the built-in ones of the same name.
+    /// The effective rules. An operator's rule overrides a built-in one of the same name.
     fn rules(&self) -> BTreeMap<String, Rule> {
         let mut rules = rules::built_in();
         rules.extend(self.kept.borrow().rules.clone());
@@ -123,7 +123,7 @@ impl Alerts {
             .count()
     }
 
-    /// Looks at every series that a rule names; gives what each sink is to be told.
+    /// Evaluates every series that a rule names, and returns each sink's notifications.
     fn judge(&self, desk: &Desk, second: i64) -> BTreeMap<String, News> {
         let rules = self.rules();
         let mut now = self.now.borrow_mut();
@@ -149,7 +149,7 @@ impl Alerts {
         for sink in kept.sinks.keys() {
             let mut own = owed.remove(sink).unwrap_or_default();
             own.retain(|(_, alert)| alert.until.is_some_and(|until| second - until < OWED_TIME));
-            // Who never heard of it need not hear that it is over.
+            // A sink that never got the alert needs no resolution.
             let over = ended
                 .iter()
                 .filter(|(_, alert)| alert.told.contains_key(sink));
@@ -171,7 +171,7 @@ impl Alerts {
         news
     }
 
-    /// A sink has heard of these, or could not be told.
+    /// Records the result of a delivery to a sink.
     fn note(&self, sink: &str, news: News, (told, second): (Result<(), String>, i64)) {
         let (over, firing): (News, News) = news
             .into_iter()
@@ -190,7 +190,7 @@ impl Alerts {
     }
 }
 
-/// Alerts stand in the log whether somebody is told or not.
+/// Logs alerts, whether or not a sink is notified.
 fn log((place, alert): (&Place, &Alert)) {
     let text = sinks::sentence(place, alert);
     match alert.until {

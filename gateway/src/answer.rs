@@ -1,7 +1,7 @@
-//! Answers and what every one of them carries.
+//! HTTP responses and their common headers.
 //!
 //! Owns: bodies, security headers, problems as `application/problem+json`.
-//! Never: serves anything that came from a client as something that a browser runs.
+//! Never: serves client data in a form that a browser executes.
 //! Invariants: no answer may be framed, sniffed, or read by a page of another site.
 //! Source: RFC 9457, docs/design/gateway.md#http.
 
@@ -26,7 +26,7 @@ pub(crate) const NDJSON: &str = "application/x-ndjson";
 pub(crate) const EVENTS: &str = "text/event-stream";
 const PROBLEM: &str = "application/problem+json";
 
-/// What browsers must and must not do with whatever comes from here.
+/// The security headers of every response.
 const GUARDS: [(&str, &str); 7] = [
     (
         "content-security-policy",
@@ -41,17 +41,17 @@ const GUARDS: [(&str, &str); 7] = [
     ("cache-control", "no-store"),
 ];
 
-/// What is sent back.
+/// A response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
     pub(crate) form: &'static str,
     pub(crate) text: Bytes,
-    /// Pieces that come later, instead of the text.
+    /// A streamed body, instead of the text.
     stream: Option<Receiver<Bytes>>,
-    /// Methods of the path, for an answer that says that this one is none.
+    /// The allowed methods, for a 405 response.
     allowed: Option<String>,
-    /// Instead of what every answer has.
+    /// Headers that override the common ones.
     headers: Vec<(HeaderName, HeaderValue)>,
 }
 
@@ -80,7 +80,7 @@ impl Answer {
         self
     }
 
-    /// What comes piece by piece.
+    /// A streamed response.
     pub(crate) fn stream(form: &'static str, pieces: Receiver<Bytes>) -> Self {
         Self {
             stream: Some(pieces),
@@ -88,7 +88,7 @@ impl Answer {
         }
     }
 
-    /// Done, and there is nothing to say.
+    /// A success without a body.
     pub(crate) fn empty() -> Self {
         Self::new(TEXT, Bytes::new()).with_status(204)
     }
@@ -101,10 +101,10 @@ impl Answer {
         Self { status, ..self }
     }
 
-    /// The same, with its text among what clients have not taken.
+    /// Charges the body to the budget of unread responses.
     ///
     /// # Errors
-    /// That is too much already.
+    /// The budget is exhausted.
     pub(crate) fn counted(self, desk: &Desk) -> Result<Self, Problem> {
         let text = untaken::count(desk, self.text)?;
         Ok(Self { text, ..self })
@@ -115,7 +115,7 @@ impl Answer {
         Self { allowed, ..self }
     }
 
-    /// A problem under the name of the request that met it.
+    /// A problem response with the request's id.
     pub(crate) fn problem(problem: &Problem, request: &str) -> Self {
         let value = problem_json(problem, Some(request));
         Self::new(PROBLEM, format!("{value}\n")).with_status(problem.kind.status)
@@ -163,7 +163,7 @@ pub(crate) fn problem_json(problem: &Problem, request: Option<&str>) -> Value {
     })
 }
 
-/// A whole answer as text, for a client that is not listened to.
+/// The whole response as text, for a client whose request is not read.
 pub(crate) fn in_one_piece(problem: &Problem) -> String {
     let status = StatusCode::from_u16(problem.kind.status).unwrap_or(StatusCode::BAD_REQUEST);
     let text = format!("{}\n", problem_json(problem, None));
@@ -173,7 +173,7 @@ pub(crate) fn in_one_piece(problem: &Problem) -> String {
     )
 }
 
-/// A body: all of it, or pieces as they come.
+/// A whole or streamed body.
 #[derive(Debug)]
 pub(crate) enum Sent {
     Whole(Bytes),

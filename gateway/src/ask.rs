@@ -19,7 +19,7 @@ use crate::body::Room;
 use crate::desk::Desk;
 use crate::query::Query;
 
-/// A request that may be answered.
+/// A validated request.
 pub(crate) struct Ask {
     pub(crate) desk: Rc<Desk>,
     pub(crate) visitor: Rc<Visitor>,
@@ -27,18 +27,18 @@ pub(crate) struct Ask {
     pub(crate) query: Query,
     pub(crate) body: Bytes,
     pub(crate) _room: Option<Room>,
-    /// What stands in the path where the table has `{}`.
+    /// The path segments that match `{}` in the route.
     pub(crate) names: Vec<String>,
     pub(crate) accept: String,
     pub(crate) content_type: String,
     /// Headers for the record that the body is.
     pub(crate) headers: Vec<(String, String)>,
-    /// Where a stream that broke off goes on.
+    /// The position at which an interrupted stream resumes.
     pub(crate) last_event: String,
 }
 
 impl Ask {
-    /// The name that stands in the path, the first with number 0.
+    /// The path parameter at this index.
     pub(crate) fn name(&self, number: usize) -> &str {
         self.names.get(number).map_or("", String::as_str)
     }
@@ -46,7 +46,7 @@ impl Ask {
     /// The body as JSON of this shape.
     ///
     /// # Errors
-    /// It has another.
+    /// The body has another shape.
     pub(crate) fn body_as<T: DeserializeOwned>(&self) -> Result<T, Problem> {
         serde_json::from_slice(&self.body)
             .map_err(|error| Problem::new(BAD_BODY, error.to_string()))
@@ -67,7 +67,7 @@ impl Ask {
         usize::try_from(self.desk.process.http_requests.get()).unwrap_or(0)
     }
 
-    /// A core answered something else than it was asked, which must not happen.
+    /// The error for a reply of the wrong kind, which is a bug.
     pub(crate) fn no_answer() -> Problem {
         Problem::new(NO_ANSWER, "a core gave an answer of another kind")
     }

@@ -1,6 +1,6 @@
-//! Measuring this broker from the console: the load comes from a process of its own that gives way to everything else.
+//! Benchmarks started from the console. A separate low-priority process generates the load.
 //!
-//! Owns: `/v1/benchmarks`, the newest of them with what they measured.
+//! Owns: `/v1/benchmarks`, and the most recent runs with their results.
 //! Never: makes load within the broker; runs two at a time.
 //! Invariants: a process that was started is ended and waited for, also when the broker stops.
 //! Source: docs/design/gateway.md#http, docs/design/gateway.md#console.
@@ -40,10 +40,10 @@ const CSV: &str = "text/csv; charset=utf-8";
 const HTML: &str = "text/html; charset=utf-8";
 /// Partitions of the topic that is written.
 const PARTITIONS: &str = "8";
-/// Its name. One that was left behind is known by it.
+/// The topic's name, which also identifies a leftover topic.
 const TOPIC: &str = "rapidmq-bench-console";
 
-/// What is to be measured: every mix of the lists.
+/// The requested measurements: every combination of the lists.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Asked {
@@ -142,7 +142,7 @@ struct Run {
     asked: Asked,
     state: Cell<State>,
     ended_ms: Cell<Option<i64>>,
-    /// What the process said, a load a line.
+    /// The process's output, one line per load.
     lines: RefCell<Vec<String>>,
     error: RefCell<Option<String>>,
     process: RefCell<Option<Child>>,
@@ -272,7 +272,7 @@ pub(crate) async fn start(ask: Ask) -> Result<Answer, Problem> {
     Ok(Answer::json(&shown).with_status(201))
 }
 
-/// Takes what the process says until it ends.
+/// Reads the process's output until it exits.
 async fn follow(desk: Rc<Desk>, run: Rc<Run>) {
     let (say, mut said) = unbounded_channel();
     let read = {
@@ -280,7 +280,7 @@ async fn follow(desk: Rc<Desk>, run: Rc<Run>) {
         let pipes = process
             .as_mut()
             .map(|one| (one.stdout.take(), one.stderr.take()));
-        // A thread of its own: those for helpers are few, and this one lasts.
+        // Use a dedicated thread: helper threads are few, and this runs for long.
         let thread = std::thread::Builder::new().name("rapidmq-bench".to_owned());
         thread.spawn(move || {
             if let Some(pipes) = pipes {
@@ -311,7 +311,7 @@ async fn follow(desk: Rc<Desk>, run: Rc<Run>) {
     }
 }
 
-/// Every line of the result, then what went wrong.
+/// Reads the result lines, then the error output.
 fn listen(
     (out, err): (Option<impl Read>, Option<impl Read>),
     say: &UnboundedSender<Result<String, String>>,
@@ -321,14 +321,14 @@ fn listen(
         say.send(Ok(line)).ok();
     }
     let mut error = String::new();
-    // What is no text is no reason either.
+    // Ignore error output that is not text.
     err.map(|mut err| err.read_to_string(&mut error).ok());
     if !error.trim().is_empty() {
         say.send(Err(error.trim().to_owned())).ok();
     }
 }
 
-/// Removes what a benchmark left behind that a stop of the broker cut short.
+/// Removes the leftovers of a benchmark that a broker stop interrupted.
 pub(crate) async fn tidy(desk: Rc<Desk>) {
     let mut phases = desk.state.phases();
     if phases
@@ -357,10 +357,10 @@ async fn remove_topic(desk: &Rc<Desk>) {
     }
 }
 
-/// `POST /v1/benchmarks/{id}/stop`: ends it; what was measured stays.
+/// `POST /v1/benchmarks/{id}/stop`: stops it and keeps its results.
 ///
 /// # Errors
-/// There is none.
+/// There is no such benchmark.
 pub(crate) async fn stop(ask: Ask) -> Result<Answer, Problem> {
     let run = ask.desk.benchmarks.find(ask.name(0))?;
     if run.state.get() == State::Running {
@@ -371,10 +371,10 @@ pub(crate) async fn stop(ask: Ask) -> Result<Answer, Problem> {
     Ok(Answer::json(&run.summary()))
 }
 
-/// `GET /v1/benchmarks/{id}`: what was measured so far, and what follows from it.
+/// `GET /v1/benchmarks/{id}`: the results and conclusions so far.
 ///
 /// # Errors
-/// There is none, or it is wanted in another form.
+/// There is no such benchmark, or the format is unsupported.
 pub(crate) fn read(ask: &Ask) -> Result<Answer, Problem> {
     let run = ask.desk.benchmarks.find(ask.name(0))?;
     let price = match ask.query.get("price").map(str::parse::<f64>) {

@@ -1,8 +1,8 @@
 //! Bodies of requests.
 //!
-//! Owns: the memory that all of them may take, the time that one may take.
+//! Owns: the total memory of request bodies, and the timeout of each.
 //! Never: reads more than was reserved.
-//! Invariants: what was reserved is free again when its request was answered or given up.
+//! Invariants: a reservation is released when its request is answered or abandoned.
 //! Source: docs/design/gateway.md#http, ARCHITECTURE.md#invariants (A9).
 
 use std::pin::Pin;
@@ -21,12 +21,12 @@ use tokio::time::timeout;
 
 use crate::desk::Desk;
 
-/// Bytes of lines after which those that come are for the next answer.
+/// Bytes of lines per batch. Later lines go into the next response.
 const TOGETHER_BYTES: usize = 1 << 20;
-/// Up to here every whole number is one of 64 bits with a point, too.
+/// Every integer up to this value is exact in an `f64`.
 const EXACT: f64 = 9_007_199_254_740_992.0;
 
-/// Reads a whole body; it has its room while that is kept.
+/// Reads a whole body. Its memory stays reserved while the reservation lives.
 ///
 /// # Errors
 /// It is too large, too slow or cut off, or there is no room for it now.
@@ -37,7 +37,7 @@ pub(crate) async fn read(
     if incoming.is_end_stream() {
         return Ok((Bytes::new(), None));
     }
-    // Without a length the room grows with what comes.
+    // Without a length, the reservation grows as data arrives.
     let announced = incoming.size_hint().upper().unwrap_or(0);
     let announced = usize::try_from(announced).unwrap_or(usize::MAX);
     if announced > BODY_BYTES_MAX {
@@ -79,9 +79,9 @@ async fn gather(mut incoming: Incoming, room: &mut Room) -> Result<Bytes, Proble
 /// Lines of a body that may have no end.
 pub(crate) struct Lines {
     body: Incoming,
-    /// What came and was not taken.
+    /// Bytes received but not consumed.
     rest: BytesMut,
-    /// So many bytes of it have no line break.
+    /// The length of its prefix known to have no line break.
     searched: usize,
     room: Room,
     is_over: bool,
@@ -98,7 +98,7 @@ impl Lines {
         }
     }
 
-    /// The lines that are there, at most so many; none at the end.
+    /// The available lines, up to a limit; none at the end.
     ///
     /// # Errors
     /// One is too long, or the body broke off.
@@ -117,7 +117,7 @@ impl Lines {
                 lines.extend(Some(last).filter(|line| !line.trim_ascii().is_empty()));
                 return Ok(lines);
             }
-            // What came meanwhile is stored with them, which is one wait for the device instead of two.
+            // Include lines that arrived meanwhile, which saves a second wait for the disk.
             let bytes: usize = lines.iter().map(Bytes::len).sum();
             let has_room = lines.len() < max && bytes < TOGETHER_BYTES;
             if !lines.is_empty() && has_room && !self.is_over && self.take_ready()? {
@@ -135,7 +135,7 @@ impl Lines {
         }
     }
 
-    /// Where the first line ends. What was looked at before is not looked at again.
+    /// The end of the first line. No byte is searched twice.
     fn line_end(&mut self) -> Option<usize> {
         let new = self.rest.get(self.searched..).unwrap_or_default();
         let end = memchr::memchr(b'\n', new).map(|end| self.searched + end);
@@ -147,7 +147,7 @@ impl Lines {
         self.room.shrink_to(self.rest.len());
         let is_open = !self.rest.is_empty();
         let frame = std::future::poll_fn(|context| Pin::new(&mut self.body).poll_frame(context));
-        // A stream may rest between its lines, but not within one.
+        // A stream may pause between its lines, but not within one.
         let frame = match is_open {
             false => frame.await,
             true => timeout(BODY_TIME_MAX, frame).await.map_err(|_| {
@@ -158,7 +158,7 @@ impl Lines {
         self.take(frame)
     }
 
-    /// Takes what is there without waiting; `false` if nothing is.
+    /// Takes the available data without waiting; `false` if there is none.
     fn take_ready(&mut self) -> Result<bool, Problem> {
         let frame = std::future::poll_fn(|context| Pin::new(&mut self.body).poll_frame(context));
         match frame.now_or_never() {
@@ -218,10 +218,10 @@ impl Room {
         Self { desk, bytes: 0 }
     }
 
-    /// Room for what is there already.
+    /// Reserves memory for data that has already arrived.
     ///
     /// # Errors
-    /// There is none now.
+    /// The budget is exhausted.
     pub(crate) fn hold(desk: &Rc<Desk>, bytes: usize) -> Result<Self, Problem> {
         let mut room = Self::new(desk);
         room.grow_to(bytes)?;

@@ -22,10 +22,10 @@ use crate::desk::Desk;
 use crate::metrics::is_per_core;
 use crate::state::Serving;
 
-/// What serves.
+/// The serving broker.
 ///
 /// # Errors
-/// Nothing yet.
+/// The broker does not serve yet.
 pub(crate) fn serving(desk: &Desk) -> Result<&Serving, Problem> {
     let step = desk.state.step();
     let starting = || Problem::new(STARTING, format!("the broker {}", step.what));

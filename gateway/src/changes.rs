@@ -1,7 +1,7 @@
-//! What was changed over HTTP, and taking it back.
+//! The history of changes made over HTTP, with undo.
 //!
-//! Owns: the newest changes, how each is undone, changes that wait so that they can still be called off.
-//! Never: promises more than it keeps: a stop of the broker forgets what could be undone, and what waits does not happen.
+//! Owns: recent changes, their undo data, and delayed changes that can still be cancelled.
+//! Never: persists anything: a broker stop drops the undo data and cancels delayed changes.
 //! Invariants: a change is undone once at most.
 //! Source: docs/design/gateway.md#http.
 
@@ -27,20 +27,20 @@ use crate::clock;
 use crate::configs::{self, Settings};
 use crate::groups::moving::{self, Committed};
 
-/// How long a change can be taken back.
+/// How long a change can be undone.
 pub(crate) const UNDO_TIME: Duration = Duration::from_secs(600);
 
 /// The way back.
 #[derive(Clone, Debug)]
 pub(crate) enum Undo {
-    /// There is none.
+    /// The change cannot be undone.
     Never,
-    /// Where a group was.
+    /// The group's previous offsets.
     Offsets {
         group: String,
         before: Vec<Committed>,
     },
-    /// What was configured.
+    /// The previous configs.
     Configs {
         resource: ConfigResource,
         before: Settings,
@@ -102,12 +102,12 @@ pub(crate) struct Changes {
 }
 
 impl Changes {
-    /// Notes a change; gives what an answer says of it.
+    /// Records a change and returns its JSON form.
     pub(crate) fn note(&self, by: &Visitor, what: String, undo: Undo) -> Value {
         self.note_until(by, what, undo, UNDO_TIME)
     }
 
-    /// As [`Self::note`], with another time for taking it back.
+    /// Like [`Self::note`], with a custom undo period.
     pub(crate) fn note_until(
         &self,
         by: &Visitor,
@@ -134,7 +134,7 @@ impl Changes {
         let shown = change.json();
         let mut all = self.all.borrow_mut();
         all.push_back(change);
-        // What waits stays: nobody could call it off otherwise.
+        // Keep delayed changes, or they could not be cancelled.
         while all.len() > CHANGES_MAX
             && let Some(old) = all.iter().position(|one| one.state != State::Waiting)
         {
@@ -143,7 +143,7 @@ impl Changes {
         shown
     }
 
-    /// What waited has happened.
+    /// Marks a delayed change as done.
     pub(crate) fn finish(&self, number: u64) {
         let mut all = self.all.borrow_mut();
         if let Some(change) = all.iter_mut().find(|one| one.number == number) {
@@ -152,7 +152,7 @@ impl Changes {
         }
     }
 
-    /// What waited will not happen.
+    /// Marks a delayed change as cancelled.
     pub(crate) fn call_off(&self, number: u64) {
         self.set(number, State::Undone);
     }
@@ -162,7 +162,7 @@ impl Changes {
         self.next.get() + 1
     }
 
-    /// Whether there is room for one more that waits.
+    /// Whether there is room for one more delayed change.
     pub(crate) fn has_room(&self) -> bool {
         let all = self.all.borrow();
         let waiting = all.iter().filter(|one| one.state == State::Waiting);
@@ -201,7 +201,7 @@ pub(crate) fn list(ask: &Ask) -> Answer {
 /// `POST /v1/changes/{id}/undo`.
 ///
 /// # Errors
-/// There is no such change, or no way back any more.
+/// There is no such change, or it can no longer be undone.
 pub(crate) async fn undo(ask: Ask) -> Result<Answer, Problem> {
     let number = ask.name(0).parse().map_err(|_| {
         let detail = format!("`{}` is no number of a change", ask.name(0));
@@ -216,7 +216,7 @@ pub(crate) async fn undo(ask: Ask) -> Result<Answer, Problem> {
     if clock::wall_ms() >= change.until_ms {
         return Err(refuse("is too long ago"));
     }
-    // Two who press at once: one takes it back.
+    // Of two concurrent requests, only one undoes the change.
     changes.set(number, State::Undone);
     let undone = match change.undo {
         Undo::Never => Err(refuse("has no way back")),

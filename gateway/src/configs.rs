@@ -1,7 +1,7 @@
 //! Configuration over HTTP: of topics and of the broker.
 //!
 //! Owns: entries as data, changes of them.
-//! Never: shows a secret; changes what holds from the next start on.
+//! Never: shows a secret; changes a key that needs a restart.
 //! Invariants: each entry says where its value comes from.
 //! Source: docs/design/gateway.md#http.
 
@@ -31,7 +31,7 @@ pub(crate) fn setting(value: &Value) -> Option<String> {
     }
 }
 
-/// What a topic or the broker is configured with.
+/// The configs of a topic or the broker.
 ///
 /// # Errors
 /// The broker does not answer.
@@ -113,7 +113,7 @@ pub(crate) async fn set(
     }
 }
 
-/// What changes would do, and what undoes them.
+/// The effects of some changes, and their undo data.
 ///
 /// # Errors
 /// The broker refuses a value.
@@ -146,7 +146,7 @@ pub(crate) async fn prepare(
     Ok((steps, before))
 }
 
-/// `GET /v1/configs`: what the broker runs with, and what may be changed while it does.
+/// `GET /v1/configs`: the broker's configuration, and which keys are dynamic.
 ///
 /// # Errors
 /// The broker does not answer.
@@ -183,7 +183,7 @@ fn show(setting: &Setting) -> Value {
 /// `PATCH /v1/configs`.
 ///
 /// # Errors
-/// The broker refuses a value, or the key holds from the next start on only.
+/// The broker refuses a value, or the key needs a restart.
 pub(crate) async fn alter(ask: Ask) -> Result<Answer, Problem> {
     let wanted: Settings = ask.body_as()?;
     let fixed = ask.desk.operator.settings();

@@ -2,7 +2,7 @@
 //!
 //! Owns: its time limits, its end at a stop.
 //! Never: reads more of a request than its bound.
-//! Invariants: a client that sends nothing, or slowly, has its place for ten seconds at most.
+//! Invariants: a silent or slow client keeps its slot for at most ten seconds.
 //! Source: docs/design/gateway.md#http.
 
 use std::convert::Infallible;
@@ -25,7 +25,8 @@ use crate::routes;
 use crate::server::Begun;
 use crate::state::Phase;
 
-/// Bytes that are read of a head before the connection is given up. Up to this a client is told what is wrong.
+/// Bytes of a request head that are read before the connection is dropped. Below this, the client
+/// gets an error response.
 const BUFFER_BYTES: usize = 4 * HEAD_BYTES_MAX;
 
 /// The bytes of a connection, with or without TLS.
@@ -39,7 +40,7 @@ enum Opened {
     Grpc(Box<dyn Wire>),
 }
 
-/// Answers a client until it goes, is too slow, or the broker stops.
+/// Answers a client until it disconnects, is too slow, or the broker stops.
 pub(crate) async fn converse(stream: TcpStream, peer: &Rc<Peer>, begun: &Begun) {
     let mut phases = peer.desk.state.phases();
     let is_from_before = *phases.borrow() != Phase::Stopping;
@@ -117,7 +118,7 @@ async fn open(stream: TcpStream, peer: &Peer) -> Option<Opened> {
     None
 }
 
-/// Counts as begun while it lives.
+/// Counts a request as running while this value lives.
 struct Counted<'a>(&'a Begun);
 
 impl<'a> Counted<'a> {

@@ -1,7 +1,7 @@
 //! The console's files.
 //!
 //! Owns: which paths are pages of the console, the files behind them.
-//! Never: serves what a client stored.
+//! Never: serves data that a client stored.
 //! Invariants: links in the pages are relative, so that a proxy may put them below a path of its own.
 //! Source: docs/design/gateway.md#console, ADR-0017.
 
@@ -21,18 +21,19 @@ struct File {
 
 const FILES: &[File] = include!(concat!(env!("OUT_DIR"), "/console.rs"));
 
-/// What the files were made from: a page that was opened before an upgrade sees that there is a newer one.
+/// Identifies the sources of the files, so that a page opened before an upgrade detects the new
+/// version.
 pub(crate) const SOURCE: &str = include_str!("../../console/dist/SOURCE");
 
 const INDEX: &str = "/index.html";
-/// Where the index says to what its links are relative.
+/// The base URL marker in the index page.
 const BASE: &str = "<base href=\"./\">";
 
 /// Scripts and styles of the console only; nothing from elsewhere, nothing inline.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
      base-uri 'self'; form-action 'none'; frame-ancestors 'none'";
 
-/// What a browser says about itself.
+/// The relevant request headers of a browser.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Browser<'a> {
     /// `Accept-Encoding`.
@@ -98,7 +99,7 @@ fn form(path: &str) -> &'static str {
 
 fn unpack(file: &File) -> Vec<u8> {
     let mut bytes = Vec::new();
-    // What was packed at the build is whole.
+    // Files compressed at build time are always valid.
     GzDecoder::new(file.packed).read_to_end(&mut bytes).ok();
     bytes
 }

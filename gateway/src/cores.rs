@@ -1,8 +1,8 @@
 //! Asking the data cores and waiting for their answers.
 //!
-//! Owns: which answer belongs to which question, how long an answer may take.
-//! Never: lets a core wait; asks again by itself.
-//! Invariants: a question whose asker is gone is forgotten, and a fetch of his that waits is called back.
+//! Owns: matching replies to commands, and their timeouts.
+//! Never: lets a core wait; retries.
+//! Invariants: an abandoned command is forgotten, and its parked fetch is cancelled.
 //! Source: docs/design/gateway.md#structure.
 
 use std::cell::{Cell, RefCell};
@@ -26,7 +26,7 @@ use tokio::sync::oneshot;
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
-/// The way to the data cores. It is readable once there are replies.
+/// A handle to the data cores. It is readable once there are replies.
 pub struct Guest {
     /// Takes commands and gives replies.
     pub submit: Box<dyn Submit>,
@@ -87,12 +87,12 @@ impl Cores {
         Rc::new(Self { link, principal })
     }
 
-    /// How many there are.
+    /// The number of cores.
     pub(crate) fn shards(&self) -> u16 {
         self.link.shards
     }
 
-    /// The instant so far ahead by the cores' clock.
+    /// The instant after this delay, on the cores' clock.
     pub(crate) fn after(&self, wait: Duration) -> Instant {
         self.link.submit.borrow().now().after(wait)
     }
@@ -100,7 +100,7 @@ impl Cores {
     /// Asks and waits for the answer.
     ///
     /// # Errors
-    /// The cores have enough to do, or did not answer in time.
+    /// The cores are overloaded, or did not answer in time.
     pub(crate) async fn ask(&self, command: impl Into<Command>) -> Result<Reply, Problem> {
         self.ask_for(command, ANSWER_TIME_MAX).await
     }
@@ -116,10 +116,10 @@ impl Cores {
     ) -> Result<Reply, Problem> {
         let command = command.into();
         let number = self.link.next.replace(self.link.next.get() + 1);
-        // A caller of its own: what waits at a partition is bounded for each.
+        // Use a distinct caller, because parked requests are limited per caller.
         let caller = Caller::guest(self.home(&command, number), number);
         let call_back = call_back(&command, Ticket(number));
-        // Half of what a core may owe is for whoever wants an answer now.
+        // Half of a core's slots are reserved for commands that do not wait.
         if call_back.is_some()
             && self.link.parked.get() >= usize::from(self.link.shards) * UNANSWERED_MAX / 2
         {
@@ -159,7 +159,7 @@ impl Cores {
             .is_ok()
     }
 
-    /// Any core passes on what another one has; they take turns.
+    /// Picks a core. Any core forwards to the owner, so they can take turns.
     fn home(&self, command: &Command, number: u64) -> ShardId {
         match command.route() {
             Route::Shard(shard) => shard,
@@ -185,7 +185,7 @@ impl Link {
             let Ok(mut ready) = event.readable().await else {
                 return;
             };
-            // It holds a count that nobody needs; without reading it stays readable.
+            // Drain the counter, or the descriptor stays readable.
             rustix::io::read(event.get_ref(), &mut [0_u8; 8]).ok();
             ready.clear_ready();
         }
@@ -194,14 +194,14 @@ impl Link {
     fn deliver(&self) {
         while let Some((_, Ticket(number), reply)) = self.submit.borrow_mut().poll_reply() {
             if let Some(asker) = self.waiting.borrow_mut().remove(&number) {
-                // He may have gone at this very moment.
+                // The caller may have just gone away.
                 asker.send(reply).ok();
             }
         }
     }
 }
 
-/// What ends a fetch that waits.
+/// The command that cancels a parked fetch.
 fn call_back(command: &Command, ticket: Ticket) -> Option<Command> {
     let Command::Partition(PartitionCommand::Fetch(fetch)) = command else {
         return None;
@@ -215,7 +215,7 @@ fn call_back(command: &Command, ticket: Ticket) -> Option<Command> {
     Some(command.into())
 }
 
-/// A question on its way.
+/// A command in flight.
 struct Asked<'a> {
     cores: &'a Cores,
     caller: Caller,

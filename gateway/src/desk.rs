@@ -1,4 +1,4 @@
-//! What the HTTP thread has at hand to answer with.
+//! The shared state of the HTTP thread.
 //!
 //! Owns: configuration, state of the broker, kept events, counts of connections and requests.
 //! Never: leaves its thread.
@@ -38,10 +38,10 @@ use crate::start::{GatewayConfig, Label};
 use crate::state::State;
 use crate::tables::{Kept, Tables};
 
-/// How often the log says that somebody speaks another protocol here.
+/// The minimum interval between log lines about a wrong protocol.
 const REMARK_PAUSE: Duration = Duration::from_secs(10);
 
-/// How long after a look others are expected.
+/// How long the broker counts as watched after a request.
 const WATCHED_TIME: Duration = Duration::from_secs(60);
 
 pub(crate) struct Desk {
@@ -56,11 +56,11 @@ pub(crate) struct Desk {
     pub(crate) started: Instant,
     /// Bytes of bodies that are being read.
     pub(crate) bodies: Cell<usize>,
-    /// Bytes of records that clients have not taken yet. Whoever drops them may be any thread.
+    /// Bytes of records that clients have not read yet. Any thread may drop them.
     pub(crate) untaken: Arc<AtomicUsize>,
-    /// Turns of those whose records are gathered.
+    /// Permits for reading records.
     pub(crate) readers: Semaphore,
-    /// What the console calls the cluster.
+    /// The cluster's label in the console.
     pub(crate) label: Label,
     pub(crate) history: RefCell<History>,
     pub(crate) changes: Changes,
@@ -70,17 +70,17 @@ pub(crate) struct Desk {
     pub(crate) trail: Trail,
     /// Held by a survey for the history.
     pub(crate) surveying: Rc<()>,
-    /// Wall clock when the thread started, ms; time goes on evenly from there, whatever happens to that clock.
+    /// Wall clock when the thread started, ms. Time advances monotonically from there.
     started_ms: i64,
-    /// When somebody last looked at what needs a survey.
+    /// The time of the last request that needed a survey.
     watched: Cell<Option<Instant>>,
-    /// Places of those who have a socket.
+    /// Permits for WebSockets.
     pub(crate) sockets: Semaphore,
-    /// Turns of those who write over gRPC.
+    /// Permits for gRPC writes.
     pub(crate) grpc_writes: Semaphore,
     /// Bytes for the messages of other gRPC calls.
     pub(crate) grpc_bytes: Arc<Semaphore>,
-    /// Turns of those who search.
+    /// Permits for searches.
     pub(crate) searches: Semaphore,
     /// Collector of traces.
     pub(crate) traces_to: Option<String>,
@@ -165,7 +165,7 @@ impl Desk {
         Ok(Rc::clone(self.cores.get_or_init(|| opened)))
     }
 
-    /// What the cores know of all partitions and groups, a second old at most.
+    /// A survey of all partitions and groups, at most one second old.
     ///
     /// # Errors
     /// They do not answer.
@@ -174,7 +174,7 @@ impl Desk {
         self.survey().await
     }
 
-    /// The same for the thread itself: nobody looks.
+    /// A survey for internal use, which does not count as watching.
     ///
     /// # Errors
     /// The cores do not answer.
@@ -182,7 +182,7 @@ impl Desk {
         self.tables.fresh(&self.cores_as_broker()?).await
     }
 
-    /// What people call the cluster.
+    /// The cluster's display name.
     pub(crate) fn cluster_name(&self) -> String {
         let id = || self.state.serving().map(|serving| serving.cluster.clone());
         match self.label.name.as_str() {
@@ -191,7 +191,7 @@ impl Desk {
         }
     }
 
-    /// Whether somebody looked in the last minute.
+    /// Whether a client requested a survey in the last minute.
     pub(crate) fn is_watched(&self) -> bool {
         let last = self.watched.get();
         last.is_some_and(|last| clock::now() - last < WATCHED_TIME)
@@ -209,7 +209,7 @@ impl Desk {
         self.tables.newest()
     }
 
-    /// The next who looks gets a new survey.
+    /// Invalidates the cached survey.
     pub(crate) fn forget_tables(&self) {
         self.tables.forget();
     }
@@ -234,7 +234,7 @@ impl Desk {
             .map_or(&[], |serving| serving.cores.as_slice())
     }
 
-    /// A name for the next request, which answers and log share.
+    /// The next request id, used in the response and the log.
     pub(crate) fn name_request(&self) -> String {
         let number = self.next_request.get();
         self.next_request.set(number.wrapping_add(1));
@@ -249,10 +249,10 @@ impl Desk {
         turn
     }
 
-    /// Room for one more connection.
+    /// Takes a connection slot.
     ///
     /// # Errors
-    /// As many as there may be are open.
+    /// The connection limit is reached.
     pub(crate) fn admit(self: &Rc<Self>) -> Result<Seat, Problem> {
         let open = self.open.get();
         if open >= CONNECTIONS_MAX {
@@ -263,7 +263,7 @@ impl Desk {
         Ok(Seat(Rc::clone(self)))
     }
 
-    /// Whether the log may hear of a client's mistake again: clients repeat theirs quickly.
+    /// Rate-limits log lines about client mistakes, which clients repeat quickly.
     pub(crate) fn may_remark(&self) -> bool {
         let now = clock::now();
         let last = self.last_remark.get();
@@ -275,7 +275,7 @@ impl Desk {
     }
 }
 
-/// The place of a connection, free again when dropped.
+/// A connection slot, released on drop.
 pub(crate) struct Seat(Rc<Desk>);
 
 impl Drop for Seat {

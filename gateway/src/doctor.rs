@@ -1,8 +1,8 @@
-//! What helps or hinders the broker here, and everything that somebody who helps needs to know.
+//! Machine checks and the support bundle.
 //!
 //! Owns: `/v1/doctor`, the bundle.
 //! Never: lets records, keys or secrets leave; the bundle has names, numbers and the log.
-//! Invariants: what takes long is done on a helper thread.
+//! Invariants: slow work runs on a helper thread.
 //! Source: docs/design/gateway.md#http.
 
 use std::sync::Arc;
@@ -40,7 +40,7 @@ fn show(finding: &Finding) -> Value {
     })
 }
 
-/// `GET /v1/doctor`: looks at the machine; writes 200 blocks beside the data for that.
+/// `GET /v1/doctor`: checks the machine, which writes 200 blocks beside the data.
 ///
 /// # Errors
 /// The broker stops.
@@ -51,7 +51,7 @@ pub(crate) async fn look(ask: Ask) -> Result<Answer, Problem> {
     ))
 }
 
-/// `POST /v1/doctor/bundle`: an archive for whoever helps.
+/// `POST /v1/doctor/bundle`: a support archive.
 ///
 /// # Errors
 /// The broker does not answer.
@@ -106,10 +106,10 @@ fn pack(files: &[(&str, String)]) -> std::io::Result<Vec<u8>> {
     archive.into_inner()?.finish()
 }
 
-/// Words after which a secret may stand, in a log line or an address.
+/// Words that may precede a secret in a log line or URL.
 const SECRETS: [&str; 5] = ["password", "secret", "token", "authorization", "apikey"];
 
-/// The text with stars for whatever follows such a word, and for the name and password in an address.
+/// Masks the text after such words, and the user and password in a URL.
 pub(crate) fn without_secrets(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
     let mut rest = text;
@@ -122,7 +122,7 @@ pub(crate) fn without_secrets(text: &str) -> String {
     safe
 }
 
-/// From where to where the next secret stands.
+/// The range of the next secret.
 fn next_secret(text: &str) -> Option<(usize, usize)> {
     let lower = text.to_ascii_lowercase();
     let is_end = |letter: char| letter.is_whitespace() || "\"'\\,;&}".contains(letter);

@@ -1,15 +1,15 @@
-//! Two things that may happen, of which one is waited for.
+//! Waits for the first of two futures.
 //!
 //! Owns: [`either`].
-//! Never: ends what did not happen, if it was only lent.
-//! Invariants: if both have happened it is the first one that counts.
+//! Never: cancels the other future if it was only borrowed.
+//! Invariants: if both are ready, the first wins.
 //! Source: none; the macro that runtimes offer for this would need a compiler plug-in.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::task::Poll;
 
-/// Which of two happened.
+/// The output of the future that finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Either<A, B> {
     First(A),

@@ -1,6 +1,6 @@
 //! The newest lines of the broker's log.
 //!
-//! Owns: the last thousand, and which of them somebody wants.
+//! Owns: the last thousand events, and their filtering.
 //! Never: reads the log's text: events come as data, whatever the log looks like.
 //! Invariants: oldest first.
 //! Source: docs/design/gateway.md#http, docs/design/gateway.md#health-and-alerts.
@@ -30,7 +30,7 @@ impl Events {
         self.0.drain(..surplus);
     }
 
-    /// Those that `query` asks for.
+    /// The events that `query` asks for.
     ///
     /// # Errors
     /// A parameter has no such value.
@@ -102,7 +102,7 @@ fn show(event: &Event) -> Value {
     })
 }
 
-/// JSON has no numbers beyond 64 bits that everybody reads.
+/// JSON numbers beyond 64 bits are not portable.
 fn number_json(number: i128) -> Value {
     match (i64::try_from(number), u64::try_from(number)) {
         (Ok(number), _) => json!(number),

@@ -1,4 +1,4 @@
-//! Everything here that reads a client's text, in one call.
+//! One entry point to every parser of client text, for fuzzing.
 //!
 //! Owns: [`read`], for the fuzzer.
 //! Never: part of an answer.
@@ -16,7 +16,7 @@ use crate::{places, records, socket};
 /// message of a socket, as a record, and as the headers with credentials.
 ///
 /// # Panics
-/// If a promise is broken.
+/// If a checked property does not hold.
 pub fn read(data: &[u8]) {
     let mut parts = data.splitn(4, |byte| *byte == b'\n');
     let mut line = || from_utf8(parts.next().unwrap_or_default()).unwrap_or_default();
@@ -25,7 +25,7 @@ pub fn read(data: &[u8]) {
     let known = ["from", "to", "filter"];
     if let Ok(query) = Query::parse(query, &known) {
         for value in known.iter().filter_map(|name| query.get(name)) {
-            // Whether it is a place does not matter, as long as somebody says so.
+            // Any result is fine as long as nothing panics.
             drop(places::parse(value));
         }
     }

@@ -1,7 +1,7 @@
-//! Consumer groups over HTTP: how far they are, in whatever they read.
+//! Consumer groups and their lag over HTTP.
 //!
 //! Owns: groups and their lag as data.
-//! Never: shows 0 for what is not known.
+//! Never: shows 0 for an unknown value.
 //! Invariants: the lag of a group is the sum over its partitions; its time is that of the partition furthest behind.
 //! Source: docs/design/gateway.md#meters, docs/design/gateway.md#http.
 
@@ -42,13 +42,13 @@ struct Row<'a> {
     lag: Lag,
 }
 
-/// How far a group is behind.
+/// The lag of a group.
 #[derive(Clone, Debug, Default)]
 struct Lag {
     records: u64,
-    /// Partitions of which it cannot be said.
+    /// Partitions whose lag is unknown.
     unknown: usize,
-    /// Where there is something unread, with how many records.
+    /// The positions with unread records, and their counts.
     places: Vec<(Place, u64)>,
     /// The topic with the most unread records, and how many topics the group reads.
     furthest: Option<(String, u64)>,
@@ -84,7 +84,7 @@ impl<'a> Names<'a> {
         self.known.get(name)?.as_ref()
     }
 
-    /// A commit as a place, with what is unread behind it.
+    /// A commit as a position, with its lag.
     fn place(
         tables: &Tables,
         topic: TopicId,
@@ -115,7 +115,7 @@ impl<'a> Names<'a> {
                 lag.unknown += 1;
                 continue;
             };
-            // Anybody may commit any number.
+            // Clients may commit any number.
             lag.records = lag.records.saturating_add(records);
             lag.committed = lag.committed.saturating_add(place.1.get());
             let end = place.1.get().saturating_add(records);
@@ -138,7 +138,7 @@ impl Lag {
         }
     }
 
-    /// As data: what was measured behind its places, and where it goes.
+    /// The JSON form, with the measurements and the trend.
     fn json(
         &self,
         group: &Group,
@@ -185,14 +185,14 @@ fn seconds_since(time_ms: i64) -> f64 {
     real(u64::try_from(passed).unwrap_or(0)) / 1_000.0
 }
 
-/// How far a group is behind, for the history.
+/// The lag of a group, for the history.
 pub(crate) struct Distance {
     pub(crate) records: u64,
-    /// `None` for a group that nobody reads for: it alarms nobody.
+    /// `None` for an inactive group, so that it raises no alert.
     pub(crate) seconds: Option<f64>,
 }
 
-/// The groups that are furthest behind; notes how fast all are.
+/// The groups with the largest lag. Also updates the pace of every group.
 pub(crate) async fn behind(desk: &Desk, tables: &Tables, count: usize) -> Vec<(String, Distance)> {
     let Ok(groups) = tables.groups() else {
         return Vec::new();
@@ -235,7 +235,7 @@ pub(crate) async fn behind(desk: &Desk, tables: &Tables, count: usize) -> Vec<(S
 /// `GET /v1/groups`.
 ///
 /// # Errors
-/// A parameter is wrong, or a coordinator still reads its log.
+/// A parameter is wrong, or a coordinator is still loading its log.
 pub(crate) async fn list(ask: Ask) -> Result<Answer, Problem> {
     let tables = ask.visitor.tables().await?;
     let topic = ask.query.get("topic");
@@ -291,7 +291,7 @@ async fn view(group: &str, cores: &Cores) -> Result<GroupView, Problem> {
 /// `GET /v1/groups/{group}`.
 ///
 /// # Errors
-/// There is none, or its coordinator still reads its log.
+/// There is no such group, or its coordinator is still loading.
 pub(crate) async fn describe(ask: Ask) -> Result<Answer, Problem> {
     let mut tables = ask.visitor.tables().await?;
     let view = view(ask.name(0), &*ask.visitor.cores()?).await;
@@ -400,8 +400,8 @@ fn committed(commits: &[(String, PartitionId, i64)], topic: Option<&str>) -> Vec
     places.collect()
 }
 
-/// `DELETE /v1/groups/{group}/topics/{topic}`: the group forgets a topic that it does not read any more, so that its lag there
-/// alarms nobody.
+/// `DELETE /v1/groups/{group}/topics/{topic}`: deletes the offsets of a topic that the group no
+/// longer reads, so that its lag raises no alert.
 ///
 /// # Errors
 /// It reads the topic now, or never did.

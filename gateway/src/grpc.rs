@@ -1,7 +1,7 @@
 //! gRPC on the same port, for services in any language.
 //!
 //! Owns: messages in protobuf, to and from those of HTTP.
-//! Never: has an operation of its own: it asks those of HTTP, so that all doors agree.
+//! Never: has an operation of its own: it calls the HTTP operations, so that all front ends agree.
 //! Invariants: tonic's futures may change threads, ours may not: calls come through a channel.
 //! Source: docs/design/gateway.md#grpc; grpc/grpc doc/PROTOCOL-HTTP2.md.
 
@@ -61,13 +61,13 @@ use proto::{
 /// Every message and service, for clients that ask for them.
 const DESCRIPTOR: &[u8] = include_bytes!("grpc/generated/descriptor.bin");
 
-/// How often it is looked whether a client is still there that only listens.
+/// How often a listening client is checked for a disconnect.
 const LEFT_PAUSE: Duration = Duration::from_millis(200);
 
 /// Bytes of a health check, which needs no login and names one service.
 const HEALTH_BYTES_MAX: usize = 1_024;
 
-/// What a call wants of the thread.
+/// A call's request to the HTTP thread.
 enum Call {
     Ask {
         method: Method,
@@ -83,7 +83,8 @@ enum Call {
     },
 }
 
-/// The way from tonic's futures to the thread. A request gets one with its login, and acts under that login.
+/// The channel from tonic's futures to the thread. A request gets one with its login, and acts
+/// under that login.
 #[derive(Clone)]
 struct Door(mpsc::Sender<Call>);
 
@@ -116,7 +117,7 @@ pub(crate) async fn converse(stream: Box<dyn Wire>, peer: &Rc<Peer>) {
     if let Ok(service) = reflection().build_v1() {
         routes = routes.add_service(service);
     }
-    // What grpcurl and others before 2024 ask for.
+    // The reflection version that older clients, such as grpcurl before 2024, use.
     if let Ok(service) = reflection().build_v1alpha() {
         routes = routes.add_service(service);
     }
@@ -180,7 +181,7 @@ async fn carry_out(visitor: Rc<Visitor>, mut calls: mpsc::Receiver<Call>) {
             mut answer,
         }) => {
             let ask = Box::pin(routes::ask_inside(&visitor, (&method, &address), body));
-            // Whoever gave up waits for nothing any more.
+            // Stop the work if the caller has gone.
             let Either::First(answered) = either(ask, answer.closed()).await else {
                 return;
             };
@@ -211,7 +212,8 @@ async fn hear(talk: Rc<Talk>, mut questions: mpsc::Receiver<String>) {
         let turn = talk.turn().await;
         Rc::clone(&talk).hear(&question, turn);
     }
-    // Whoever has asked everything may still wait for answers: what runs for him keeps the talk alive.
+    // A client that has finished sending may still wait for answers. Its running tasks keep the
+    // conversation alive.
     let left = Rc::downgrade(&talk);
     drop(talk);
     while let Some(talk) = left.upgrade() {
@@ -223,7 +225,7 @@ async fn hear(talk: Rc<Talk>, mut questions: mpsc::Receiver<String>) {
     }
 }
 
-/// A problem in gRPC's words; its details are a `Problem`.
+/// A problem as a gRPC status; its details are a `Problem`.
 fn status(problem: &Problem) -> Status {
     let code = match problem.kind.status {
         400 | 405 | 413 | 431 => tonic::Code::InvalidArgument,
@@ -326,7 +328,7 @@ impl Records for RecordsService {
         door.0.send(call).await.map_err(gone)?;
         let mut incoming = request.into_inner();
         tokio::spawn(async move {
-            // The end of the questions ends what runs for them.
+            // Closing the request stream ends its running tasks.
             while let Some(question) = incoming.next().await {
                 let question = match question {
                     Ok(question) => question,

@@ -1,8 +1,8 @@
-//! Who may ask.
+//! Host and origin checks of requests.
 //!
 //! Owns: bounds of a request, names under which the broker may be asked, requests that a page of another site sends.
 //! Never: lets a browser do something for a page that is not the broker's own.
-//! Invariants: judged before anything else looks at the request.
+//! Invariants: these checks run before anything else sees the request.
 //! Source: docs/design/gateway.md#http; Fetch Metadata (W3C); CVE-2018-5702 shows what a rebound name can do.
 
 use std::net::IpAddr;
@@ -31,7 +31,7 @@ pub(crate) fn check<B: Body>(
         check_host(host, &is_own)?;
     }
     match *request.method() {
-        // Data cost the cores something, even if the other page cannot see the answer.
+        // A read costs core time even if the foreign page cannot see the response.
         Method::GET | Method::HEAD | Method::OPTIONS
             if !request.uri().path().starts_with("/v1") =>
         {
@@ -55,7 +55,8 @@ fn check_size<B: Body>(request: &Request<B>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// A name that an attacker resolves to this machine comes with the request: addresses cannot be turned that way.
+/// Prevents DNS rebinding. The attacker's name appears in the request; IP addresses cannot be
+/// rebound.
 fn check_host(host: &str, is_own: impl Fn(&str) -> bool) -> Result<(), Problem> {
     let name = without_port(host);
     let is_known =
@@ -86,7 +87,7 @@ pub(crate) fn is_from_browser(headers: &HeaderMap) -> bool {
 /// A browser attaches a cookie by itself, so a change with a cookie must say which page asks for it.
 ///
 /// # Errors
-/// It does not.
+/// The request does not name its origin.
 pub(crate) fn check_cookie<B>(request: &Request<B>) -> Result<(), Problem> {
     let is_harmless = request.method().is_safe() && !request.headers().contains_key(UPGRADE);
     match is_harmless || is_from_browser(request.headers()) {
@@ -98,7 +99,7 @@ pub(crate) fn check_cookie<B>(request: &Request<B>) -> Result<(), Problem> {
     }
 }
 
-/// Browsers say for whose page they ask; who says nothing is none.
+/// Checks the origin. Browsers send it; a client without one is not a browser.
 fn check_page(headers: &HeaderMap) -> Result<(), Problem> {
     let text = |name: HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
     let origin = text(ORIGIN);

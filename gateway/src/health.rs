@@ -1,6 +1,6 @@
 //! Whether the broker started, may get traffic, and should be restarted.
 //!
-//! Owns: the checks, each with what was found and what to do.
+//! Owns: the checks, each with its finding and remedy.
 //! Never: waits for a core to find out how it is.
 //! Invariants: `live` fails only if a restart would help.
 //! Source: docs/design/gateway.md#health-and-alerts; Kubernetes' probes.
@@ -19,7 +19,7 @@ use crate::state::{Phase, State};
 /// From this level on appends are refused.
 const DISK_FULL: u64 = 3;
 
-/// When a core that is late counts.
+/// The thresholds for a stalled core.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// From here on it is better to send clients elsewhere.
@@ -35,7 +35,7 @@ impl Limits {
     }
 }
 
-/// What was looked at.
+/// One health check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Check {
     name: &'static str,
@@ -44,7 +44,7 @@ pub(crate) struct Check {
     fix: &'static str,
 }
 
-/// Whether every core turns well enough that a restart would not help.
+/// Whether every core is responsive enough that a restart would not help.
 #[must_use]
 pub fn is_live(cores: &[CoreMeters], limits: &Limits) -> bool {
     latest(cores).is_none_or(|(_, late)| late < limits.stuck())

@@ -1,7 +1,7 @@
-//! What values were, second by second.
+//! Time series with a resolution of one second.
 //!
 //! Owns: series of the broker, of topics and of groups; how long and how finely each is kept.
-//! Never: asks a core: whoever has new values brings them.
+//! Never: queries a core; callers supply the values.
 //! Invariants: all series have the same steps; a time without a value is a gap, not zero.
 //! Source: docs/design/gateway.md#meters.
 
@@ -28,7 +28,7 @@ use slowest::Waterfalls;
 /// How finely values are kept, and how many of them: (seconds, count). 17 KiB for each series in all.
 const STEPS: [(i64, usize); 3] = [(1, 900), (15, 1_440), (300, 2_016)];
 
-/// What stands for several values in one step.
+/// The aggregation of several values in one step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fold {
     /// Their mean.
@@ -69,12 +69,13 @@ pub(crate) struct Stretch {
     pub(crate) step: i64,
     /// Seconds since 1970 of the first.
     pub(crate) from: i64,
-    /// Values of each series, in the order asked for; `None` for a name that there is not.
+    /// Values of each series, in the order asked for; `None` for an unknown name.
     pub(crate) values: Vec<Option<Vec<f32>>>,
 }
 
 impl History {
-    /// Notes a value that holds at `second` (since 1970) and, if it is one of a longer time, for `seconds` before it.
+    /// Records a value at `second` (since 1970). A value that covers a span also fills the
+    /// `seconds` before it.
     pub(crate) fn put(
         &mut self,
         name: &str,
@@ -117,7 +118,7 @@ impl History {
         (second >= since && value.is_finite()).then_some(value)
     }
 
-    /// Values from `from` to `to`, as finely as they are kept for that long.
+    /// Values from `from` to `to`, at the finest resolution that covers the range.
     pub(crate) fn stretch(&self, names: &[&str], (from, to): (i64, i64), now: i64) -> Stretch {
         let reaches = |(step, room): &(i64, usize)| {
             i64::try_from(*room).is_ok_and(|room| now - from <= step * room)

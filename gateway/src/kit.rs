@@ -17,11 +17,11 @@ use model::meter::Board;
 pub struct File {
     /// Path below `deploy/`.
     pub path: &'static str,
-    /// What is in it.
+    /// The file's contents.
     pub text: String,
 }
 
-/// All of them.
+/// All generated files.
 #[must_use]
 pub fn files() -> Vec<File> {
     let boards = [

@@ -2,7 +2,8 @@
 //!
 //! Owns: one thread, which yields to every other, with a runtime of its own; the HTTP port.
 //! Never: runs on a data core, waits for one, or keeps one waiting; parses a record.
-//! Invariants: whoever asks gets an answer from the moment the data directory is locked until the process ends.
+//! Invariants: requests are answered from the moment the data directory is locked until the process
+//! ends.
 //! Source: docs/design/gateway.md#structure, docs/design/gateway.md#http, docs/design/gateway.md#metrics,
 //! docs/design/gateway.md#health-and-alerts.
 #![forbid(unsafe_code)]

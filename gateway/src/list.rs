@@ -14,26 +14,26 @@ use serde_json::{Value, json};
 
 use crate::query::Query;
 
-/// Rows of a page if nobody says how many.
+/// The default page size.
 const ROWS: usize = 50;
 
-/// What every program can hold exactly.
+/// The largest integer that every JSON parser represents exactly.
 const NUMBER_MAX: usize = (1 << 53) - 1;
 
 /// A column to sort by.
 pub(crate) type Column<T> = (&'static str, fn(&T, &T) -> Ordering);
 
-/// What a list is about.
+/// The source of a list.
 pub(crate) struct List<'a, T> {
     /// The rows, in the order of their names.
     pub(crate) rows: Vec<T>,
-    /// What `q` looks at.
+    /// The text that `q` searches.
     pub(crate) name: fn(&T) -> &str,
-    /// What `sort` may name.
+    /// The columns that `sort` accepts.
     pub(crate) columns: &'a [Column<T>],
 }
 
-/// Rows that are shown: `total` match, `of` there are.
+/// One page of rows. `total` rows match the query, out of `of`.
 pub(crate) struct Page<T> {
     pub(crate) rows: Vec<T>,
     total: usize,
@@ -53,7 +53,7 @@ impl<T> List<'_, T> {
     /// The page that `query` asks for.
     ///
     /// # Errors
-    /// A parameter has a value that is none.
+    /// A parameter is invalid.
     pub(crate) fn choose(mut self, query: &Query) -> Result<Page<T>, Problem> {
         let of = self.rows.len();
         if let Some(wanted) = query.get("q").filter(|wanted| !wanted.is_empty()) {
@@ -103,7 +103,7 @@ impl<T> List<'_, T> {
 /// A whole number, if the parameter is there.
 ///
 /// # Errors
-/// It is none.
+/// The value is not a whole number.
 pub(crate) fn number(query: &Query, name: &str) -> Result<Option<usize>, Problem> {
     let Some(text) = query.get(name) else {
         return Ok(None);
@@ -116,7 +116,7 @@ pub(crate) fn number(query: &Query, name: &str) -> Result<Option<usize>, Problem
     Ok(Some(number))
 }
 
-/// Whether `name` has `wanted` in it, in whatever case; with `*` or `?` the whole of it must fit.
+/// Whether `name` contains `wanted`, ignoring case. With `*` or `?` the whole name must match.
 pub(crate) fn matches(wanted: &str, name: &str) -> bool {
     let (wanted, name) = (wanted.to_lowercase(), name.to_lowercase());
     match wanted.contains(['*', '?']) {

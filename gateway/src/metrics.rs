@@ -1,8 +1,8 @@
 //! The metrics of all cores together.
 //!
-//! Owns: which values become one, the table as a page of the documentation.
+//! Owns: aggregation across cores, the table as a page of the documentation.
 //! Never: asks a core: their cells are read where they are.
-//! Invariants: metrics come in the order of the table; those that know no core are one value.
+//! Invariants: metrics come in the order of the table; those without a core label are aggregated.
 //! Source: docs/design/gateway.md#metrics.
 
 mod reference;
@@ -18,7 +18,7 @@ pub use reference::reference;
 pub(crate) use surveyed::{Listed, survey};
 pub(crate) use text::{Form, write};
 
-/// What tells the values of one metric apart: the core, and the name that a cell knows.
+/// The labels of a value: its core and its cell's name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Label {
     pub(crate) core: Option<usize>,
@@ -44,7 +44,7 @@ pub(crate) fn is_per_core(metric: &Metric) -> bool {
     metric.labels.contains(&"core")
 }
 
-/// Everything that is known now.
+/// Collects all current values.
 pub(crate) fn gather(cores: &[CoreMeters], process: &ProcessMeters) -> Vec<Family> {
     let mut found: BTreeMap<&str, BTreeMap<Label, Sum>> = BTreeMap::new();
     let mut take = |core: Option<usize>, metric: &'static Metric, name, value: Value<'_>| {
@@ -64,7 +64,7 @@ pub(crate) fn gather(cores: &[CoreMeters], process: &ProcessMeters) -> Vec<Famil
     families.collect()
 }
 
-/// Puts `value` to what other cores said under the same label.
+/// Merges `value` with other cores' values under the same label.
 fn add(metric: &Metric, values: &mut BTreeMap<Label, Sum>, label: Label, value: Value<'_>) {
     match value {
         Value::Durations(durations) => {
@@ -80,7 +80,7 @@ fn add(metric: &Metric, values: &mut BTreeMap<Label, Sum>, label: Label, value: 
             if let Sum::Number(so_far) = sum {
                 *so_far = match metric.kind {
                     Kind::Counter | Kind::Histogram => so_far.wrapping_add(number),
-                    // All cores look at the same thing; the first one that knows it is as good as any.
+                    // All cores observe the same value, so the first known one is enough.
                     Kind::Gauge if *so_far == 0 => number,
                     Kind::Gauge => *so_far,
                 };
@@ -89,7 +89,7 @@ fn add(metric: &Metric, values: &mut BTreeMap<Label, Sum>, label: Label, value: 
     }
 }
 
-/// A size that all cores share and that is nothing was not looked up yet; an alert must not take it for a full disk.
+/// A shared size of zero has not been measured yet. An alert must not mistake it for a full disk.
 fn is_unknown(metric: &Metric, value: &Sum) -> bool {
     let is_shared_size =
         metric.unit == Unit::Bytes && metric.kind == Kind::Gauge && metric.labels.is_empty();

@@ -1,4 +1,4 @@
-//! `/openapi.json`: what can be asked over HTTP, for programs.
+//! `/openapi.json`: the description of the HTTP API.
 //!
 //! Owns: the document.
 //! Never: differs from the paths that are served: a test compares them.

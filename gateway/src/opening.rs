@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use crate::answer;
 use crate::desk::Desk;
 
-/// What a connection begins with.
+/// The protocol that a connection starts with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Opening {
     Http,
@@ -27,14 +27,14 @@ pub(crate) enum Opening {
     Other(&'static str),
 }
 
-/// No method of HTTP/1 begins so.
+/// No HTTP/1 method starts with these bytes.
 const HTTP2: &[u8] = b"PRI";
 
 /// First byte of a TLS record that begins a handshake.
 const TLS_HANDSHAKE: u8 = 0x16;
 
 impl Opening {
-    /// Judges by the first byte: a Kafka request begins with its length, which is below 2^29.
+    /// Classifies by the first byte: a Kafka request begins with its length, which is below 2^29.
     pub(crate) const fn of(first: u8) -> Self {
         match first {
             TLS_HANDSHAKE => Self::Tls,
@@ -44,7 +44,7 @@ impl Opening {
     }
 }
 
-/// Waits for the first byte, and leaves it where it is.
+/// Peeks at the first byte.
 pub(crate) async fn read(stream: &TcpStream) -> io::Result<Opening> {
     let mut first = [0; HTTP2.len()];
     loop {
@@ -58,12 +58,12 @@ pub(crate) async fn read(stream: &TcpStream) -> io::Result<Opening> {
         if !HTTP2.starts_with(begun) {
             return Ok(Opening::of(first[0]));
         }
-        // A beginning that POST has, too: the next letter tells.
+        // POST starts with the same letter; the next one decides.
         sleep(Duration::from_millis(1)).await;
     }
 }
 
-/// Tells a client that speaks something else, and the log.
+/// Refuses a client that speaks another protocol, and logs it.
 pub(crate) async fn refuse(stream: TcpStream, protocol: &'static str, desk: &Desk) {
     let kafka = desk.state.serving().map(|serving| serving.kafka.as_str());
     if desk.may_remark() {
@@ -90,7 +90,7 @@ pub(crate) fn refuse_at_once(stream: TcpStream, problem: &Problem) {
     let Ok(mut stream) = stream.into_std() else {
         return;
     };
-    // What stays unread would make the system drop the answer with the connection.
+    // With unread input, closing would reset the connection and drop the response.
     let mut unread = [0; 4_096];
     drop(io::Read::read(&mut stream, &mut unread));
     drop(io::Write::write(

@@ -1,4 +1,4 @@
-//! Places in topics: `start`, `-10`, `@-2h` and what they mean now.
+//! Resolves positions such as `start`, `-10` and `@-2h` to offsets.
 //!
 //! Owns: asking for the offset of a position.
 //! Never: gives an offset below the first or above the next record.
@@ -15,12 +15,12 @@ use model::offset::{Offset, Position};
 use crate::clock;
 use crate::cores::Cores;
 
-/// What `text` says.
+/// Parses a position.
 ///
 /// # Errors
 /// It is none of the forms.
 pub(crate) fn parse(text: &str) -> Result<Position, Problem> {
-    // In an address a plus is a space, and people write `from=+5`.
+    // In a URL a plus is a space, and people write `from=+5`.
     let after_start = text.strip_prefix(' ').map(|rest| format!("+{rest}"));
     let text = after_start.as_deref().unwrap_or(text);
     Position::parse(text, clock::wall_ms()).ok_or_else(|| {

@@ -1,7 +1,7 @@
-//! What the system knows of this process.
+//! Process metrics from the operating system.
 //!
-//! Owns: filling [`ProcessMeters`], each time somebody looks.
-//! Never: fails: a value that cannot be had stays as it was.
+//! Owns: filling [`ProcessMeters`] on demand.
+//! Never: fails: an unavailable value keeps its last reading.
 //! Invariants: none.
 //! Source: proc(5); Prometheus' conventions for `process_*`.
 
@@ -22,7 +22,7 @@ pub(crate) fn note_start(meters: &ProcessMeters) {
         .set(clock::wall_ms().unsigned_abs() * 1_000_000);
 }
 
-/// Fills in what changes.
+/// Updates the changing values.
 pub(crate) fn look(meters: &ProcessMeters, phase: Phase, operator: &dyn Operator) {
     let cpu = rustix::time::clock_gettime(ClockId::ProcessCPUTime);
     let cpu = cpu.tv_sec.unsigned_abs() * 1_000_000_000 + cpu.tv_nsec.unsigned_abs();

@@ -1,6 +1,6 @@
-//! The part of an address behind the question mark.
+//! The query string of a URL.
 //!
-//! Owns: taking it apart, refusing parameters that do not exist.
+//! Owns: parsing it and refusing unknown parameters.
 //! Never: guesses.
 //! Invariants: the last of two equal parameters counts.
 //! Source: RFC 3986, WHATWG URL section 5.
@@ -13,10 +13,10 @@ use api::problem::BAD_PARAMETER;
 pub(crate) struct Query(Vec<(String, String)>);
 
 impl Query {
-    /// Takes `text` apart; only parameters of `known` may be there.
+    /// Parses `text`, which may contain only the parameters in `known`.
     ///
     /// # Errors
-    /// There is another.
+    /// A parameter is unknown.
     pub(crate) fn parse(text: &str, known: &[&str]) -> Result<Self, Problem> {
         let parts = text.split('&').filter(|part| !part.is_empty());
         let pairs = parts.map(|part| {
@@ -60,7 +60,7 @@ fn decode(text: &str) -> Option<String> {
     decode_path(&text.replace('+', " "))
 }
 
-/// Undoes `%20`. What is no such code stays as it is; `None` if that gives no UTF-8.
+/// Percent-decodes a path. Invalid escapes stay unchanged; `None` if the result is not UTF-8.
 pub(crate) fn decode_path(text: &str) -> Option<String> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();

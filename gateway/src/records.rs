@@ -1,8 +1,9 @@
 //! Records over HTTP: writing, reading and searching them.
 //!
 //! Owns: the form of a record as data, one batch per partition, cursors.
-//! Never: keeps a reader's place: the cursor in the answer is all there is.
-//! Invariants: what was read can be written again as it is; a cursor shows every record once.
+//! Never: stores a reader's position: the cursor in the response is the only state.
+//! Invariants: a record that was read can be written back unchanged; a cursor shows every record
+//! once.
 //! Source: docs/design/gateway.md#records.
 
 mod filter;
@@ -23,10 +24,10 @@ pub(crate) use reading::{PARAMETERS as READ, Reading, UNPACKED_BYTES_MAX, fetch,
 pub(crate) use searching::{PARAMETERS as SEARCH, search};
 pub(crate) use writing::{PARAMETERS as WRITE, write, write_lines};
 
-/// For the fuzzer: a filter looks at a record, a cursor and a value are read as they were written.
+/// For the fuzzer: applies a filter to a record, and round-trips a cursor and a value.
 ///
 /// # Panics
-/// One of them is not.
+/// If a round trip fails.
 pub(crate) fn check(filter: &str, cursor: &str, value: &[u8]) {
     if let Ok(filter) = filter::Filter::parse(filter) {
         let mut builder = BatchBuilder::new(0);

@@ -1,8 +1,9 @@
-//! Paths and what is there.
+//! Request routing.
 //!
-//! Owns: the order in which a request is judged and answered.
-//! Never: answers a request that the guard refused, or reads a body before login and rights were judged.
-//! Invariants: whatever goes wrong is answered as a problem.
+//! Owns: the order in which a request is checked and answered.
+//! Never: answers a request that the guard refused, or reads a body before login and rights were
+//! checked.
+//! Invariants: every failure is answered as a problem.
 //! Source: docs/design/gateway.md#http.
 
 mod table;
@@ -32,7 +33,8 @@ use crate::query::{self, Query};
 use crate::{clock, console, guard, health, process, records, socket};
 use table::{Handler, ROUTES, Route};
 
-/// How long a scraper waits for what only the cores know: a core that hangs must be seen, not waited for.
+/// How long a scrape waits for a survey. A stalled core must show up in the metrics, not block
+/// them.
 const SURVEY_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Records may come without end there.
@@ -175,7 +177,7 @@ async fn carry_out(route: &Route, ask: Ask) -> Result<Answer, Problem> {
         )
     };
     if let Some(action) = route.action {
-        // Noted first: a client that leaves early must not escape the record.
+        // Audit first, so that a client cannot avoid the record by leaving early.
         visitor.note(action, AuditResult::Allowed, resource());
     }
     let answer = match route.handler {
@@ -192,7 +194,7 @@ async fn carry_out(route: &Route, ask: Ask) -> Result<Answer, Problem> {
         visitor.note(action, AuditResult::Failed, resource());
     }
     if answer.is_ok() && !route.method.is_safe() && route.path != RECORDS {
-        // Whoever changed something wants to see it.
+        // The next read must show the change.
         visitor.desk.forget_tables();
     }
     answer
@@ -247,7 +249,8 @@ pub(crate) async fn ask_inside(
     carry_out(route, ask).await
 }
 
-/// A file of the console; or a page of it, for whoever wants one: a script that asks for a wrong path gets no page.
+/// Serves a console file, or a page if the client accepts one. A script with a wrong path gets no
+/// page.
 fn of_console(request: &Request<Incoming>) -> Option<Answer> {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         return None;
@@ -276,7 +279,7 @@ fn text(headers: &HeaderMap, name: HeaderName) -> String {
     value.unwrap_or_default().to_owned()
 }
 
-/// What is at a path for a method, and the names in the path.
+/// The route for a path and method, and its path parameters.
 fn route_of(method: &Method, path: &str) -> Result<(&'static Route, Vec<String>), Problem> {
     let wanted = match *method {
         Method::HEAD => &Method::GET,
@@ -294,7 +297,7 @@ fn route_of(method: &Method, path: &str) -> Result<(&'static Route, Vec<String>)
         .ok_or_else(|| Problem::new(METHOD, format!("{method} {path}")))
 }
 
-/// What stands in `path` where `pattern` has `{}`; `None` if it is another path.
+/// The segments of `path` that match `{}` in `pattern`; `None` if the path does not match.
 fn names_in(pattern: &str, path: &str) -> Option<Vec<String>> {
     let mut names = Vec::new();
     let (mut parts, mut given) = (pattern.split('/'), path.split('/'));
@@ -308,7 +311,7 @@ fn names_in(pattern: &str, path: &str) -> Option<Vec<String>> {
     }
 }
 
-/// Methods that a path has, for whoever used another.
+/// The methods that a path allows, for a 405 response.
 fn methods(path: &str) -> String {
     if health::find(path).is_some() {
         return "GET, HEAD".to_owned();
@@ -346,12 +349,12 @@ fn explain(code: &str) -> Result<Answer, Problem> {
     Ok(Answer::new(TEXT, text))
 }
 
-/// The cells of the cores, and what only a survey tells if the cores answer.
+/// The cells of the cores, and the surveyed metrics if the cores answer.
 async fn scrape(ask: Ask) -> Result<Answer, Problem> {
     let desk = &ask.desk;
     process::look(&desk.process, desk.state.phase(), &*desk.operator);
     let families = metrics::gather(desk.meters(), &desk.process);
-    // What takes longer is there at the next scrape; this one has what was known before.
+    // A slow survey serves the next scrape; this one uses the previous survey.
     let tables = timeout(SURVEY_TIME_MAX, desk.tables()).await.ok();
     let tables = tables.and_then(Result::ok).or_else(|| desk.known_tables());
     let listed = tables.map_or_else(Vec::new, |tables| {

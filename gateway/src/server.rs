@@ -1,6 +1,6 @@
 //! Accepting connections.
 //!
-//! Owns: the loop of the thread, what connections in progress get at a stop.
+//! Owns: the thread's loop, and the grace period of connections at a stop.
 //! Never: ends because of a client or a lack of descriptors.
 //! Invariants: new clients are answered until the process ends, also during a stop.
 //! Source: docs/design/gateway.md#structure, docs/design/gateway.md#http.
@@ -23,7 +23,7 @@ use crate::either::{Either, either};
 use crate::state::Phase;
 use crate::{alerts, benchmarks, history, opening};
 
-/// Pause after the system refused a connection, mostly for want of descriptors.
+/// Pause after the system refused a connection, mostly for lack of descriptors.
 const REFUSED_PAUSE: Duration = Duration::from_millis(100);
 
 /// Requests that have begun, of connections from before a stop.
@@ -85,6 +85,6 @@ async fn see_off(desk: Rc<Desk>, begun: Rc<Begun>, is_idle: Sender<()>) {
     let mut counts = begun.subscribe();
     // Each of them ends in time by itself.
     counts.wait_for(|count| *count == 0).await.ok();
-    // Nobody waits if the broker did not start.
+    // There is no receiver if the broker did not start.
     is_idle.send(()).ok();
 }

@@ -50,9 +50,9 @@ use subscription::Subscription;
 
 /// What both sides speak; a client may name it.
 const PROTOCOL: &str = "rapidmq.v1+json";
-/// Silence after which the client is asked whether it is there; twice as long, and it is gone.
+/// Idle time before a ping. After twice this time the client counts as gone.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
-/// How often watched values are looked at.
+/// How often watched values are polled.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
 
 /// A question. `id` is the client's, and every answer has it.
@@ -62,14 +62,14 @@ struct Question {
     id: u64,
     #[serde(default)]
     subscribe: Option<Subscribe>,
-    /// So many more records may come.
+    /// Credit for this many more records.
     #[serde(default)]
     credit: Option<u64>,
     #[serde(default)]
     commit: Option<Commit>,
     #[serde(default)]
     produce: Option<Produce>,
-    /// A path of HTTP whose answer is told whenever it changes.
+    /// An HTTP path whose response is sent whenever it changes.
     #[serde(default)]
     watch: Option<String>,
     #[serde(default)]
@@ -107,7 +107,7 @@ pub(crate) fn check(message: &[u8]) {
     drop(serde_json::from_slice::<Question>(message));
 }
 
-/// Whether this request wants one.
+/// Whether this request asks for a WebSocket.
 pub(crate) fn is_wanted<B>(request: &Request<B>) -> bool {
     request.uri().path() == "/v1/socket" && request.method() == Method::GET
 }
@@ -115,7 +115,7 @@ pub(crate) fn is_wanted<B>(request: &Request<B>) -> bool {
 /// Turns the connection into a socket.
 ///
 /// # Errors
-/// The request is no handshake, or there are as many sockets as there may be.
+/// The request is not a handshake, or the socket limit is reached.
 pub(crate) fn open<B>(
     visitor: Rc<Visitor>,
     mut request: Request<B>,
@@ -173,11 +173,11 @@ pub(crate) fn open<B>(
     Ok(response)
 }
 
-/// What runs for a client.
+/// The running tasks of a client.
 pub(crate) struct Talk {
     desk: Rc<Desk>,
     visitor: Rc<Visitor>,
-    /// As long as clients do not take them they count.
+    /// Responses count against the memory budget until the client reads them.
     answers: Sender<Bytes>,
     asking: Arc<Semaphore>,
     running: RefCell<BTreeMap<u64, (Rc<Subscription>, AbortHandle)>>,
@@ -201,9 +201,9 @@ async fn converse(visitor: &Rc<Visitor>, stream: Stream) {
     let mut is_asked = false;
     loop {
         let deadline = heard + SILENCE_MAX * if is_asked { 2 } else { 1 };
-        // Who takes no answers is not heard.
+        // Stop reading from a client that does not read its responses.
         let hear = async { (talk.turn().await, source.next().await) };
-        // The end is looked at first: a client that never pauses must not put it off.
+        // Check for the end first, so that a busy client cannot postpone it.
         let next = either(
             last_message.as_mut(),
             either(either(hear, queue.recv()), sleep_until(deadline)),
@@ -267,19 +267,19 @@ impl Talk {
         Arc::clone(&self.asking).acquire_owned().await.ok()
     }
 
-    /// Whether nobody takes answers any more.
+    /// Whether the client has stopped receiving.
     pub(crate) fn is_left(&self) -> bool {
         self.answers.is_closed()
     }
 
-    /// Ends whatever runs for the client.
+    /// Ends all tasks of the client.
     pub(crate) fn end(&self) {
         for (_, task) in self.running.borrow().values() {
             task.abort();
         }
     }
 
-    /// Takes a question; what takes longer goes on beside the others.
+    /// Handles a request. Slow ones run concurrently.
     pub(crate) fn hear(self: Rc<Self>, text: &str, turn: Option<OwnedSemaphorePermit>) {
         let question: Question = match serde_json::from_str(text) {
             Ok(question) => question,
@@ -349,7 +349,7 @@ impl Talk {
             .insert(id, (subscription, task.abort_handle()));
     }
 
-    /// Says something; waits while the client takes what was said before.
+    /// Sends a message, waiting until the client has read earlier ones.
     ///
     /// # Errors
     /// Clients left too much untaken.
@@ -365,7 +365,7 @@ impl Talk {
         self.answers.send(text).await.ok();
     }
 
-    /// What is asked and answered once.
+    /// Handles a request with a single response.
     async fn answer(&self, question: Question) {
         let id = question.id;
         let answered = match (question.produce, question.commit) {
@@ -391,7 +391,7 @@ impl Talk {
         }
     }
 
-    /// Keeps a reader's place, which happens too often to be a change that somebody takes back.
+    /// Commits a reader's position. Commits are too frequent for the undo history.
     async fn commit(&self, commit: &Commit) -> Result<String, Problem> {
         let topic = topics::find(&self.visitor, &commit.topic)?;
         let cursor = records::parse(&commit.cursor)?;
@@ -421,7 +421,7 @@ impl Talk {
         Ok(String::from_utf8_lossy(&answer.text).into_owned())
     }
 
-    /// Tells what a path answers whenever that is another than before.
+    /// Sends a path's response whenever it changes.
     async fn watch(&self, id: u64, address: &str) -> Result<(), Problem> {
         let mut before = String::new();
         loop {

@@ -1,6 +1,6 @@
 //! Starting and ending the HTTP thread.
 //!
-//! Owns: the thread `rapidmq-gateway`, its runtime and its rank.
+//! Owns: the thread `rapidmq-gateway`, its runtime and its priority.
 //! Never: ends the broker because it could not start.
 //! Invariants: the thread is gone when [`Gateway`] is.
 //! Source: docs/design/gateway.md#structure.
@@ -25,47 +25,47 @@ use crate::health::Limits;
 use crate::server;
 use crate::state::State;
 
-/// Rank of the thread among those of the machine: with as many data cores as CPUs it is the one that yields.
+/// The thread's niceness. It must yield when there are as many data cores as CPUs.
 const NICE: i32 = 10;
-/// Threads for what takes long, such as a search; they are gone when there is nothing to do.
+/// Threads for slow work, such as searches. They exit when idle.
 const HELPERS_MAX: usize = 2;
-/// Their rank.
+/// Their niceness.
 const HELPER_NICE: i32 = 19;
 
-/// What the gateway is told at its start.
+/// Settings of the gateway.
 pub struct GatewayConfig {
     /// The bound socket.
     pub listener: TcpListener,
-    /// Names besides `localhost` and those of the brokers under which people reach it.
+    /// Accepted host names besides `localhost` and those of the brokers.
     pub hosts: Vec<String>,
     /// The certificate of the broker; with it the port also speaks TLS.
     pub tls: Option<Arc<tls::Acceptor>>,
-    /// Whether logins are required, and who may do everything.
+    /// Whether logins are required, and the super users.
     pub policy: Policy,
-    /// What Kafka clients may log in with. A broker that takes no passwords there takes none here.
+    /// The mechanisms for Kafka clients. If they exclude passwords, so does HTTP.
     pub mechanisms: Vec<Mechanism>,
     /// When a core that is late counts as unfit or stuck.
     pub limits: Limits,
     /// Version of the broker.
     pub version: &'static str,
-    /// What the console calls the cluster.
+    /// The cluster's label in the console.
     pub label: Label,
     /// Address of a collector of traces (OTLP over HTTP).
     pub traces_to: Option<String>,
-    /// Bytes per second that one search may read; 0 for as many as it can.
+    /// Bytes per second that one search may read; 0 for no limit.
     pub search_rate: u64,
-    /// What only the process knows.
+    /// Process-wide state.
     pub operator: Arc<dyn Operator>,
 }
 
-/// How people tell a cluster from others.
+/// The label that identifies a cluster to users.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Label {
     /// Its name; its id without one.
     pub name: String,
     /// A colour beside the name, or nothing.
     pub colour: String,
-    /// Whether a name is to be typed before something is deleted.
+    /// Whether deletions require typing the name.
     pub is_production: bool,
 }
 
@@ -92,7 +92,7 @@ impl Gateway {
     /// Starts the thread, which answers from now on.
     ///
     /// # Errors
-    /// The system gives no thread, or nothing to wait for sockets with.
+    /// The thread or its runtime cannot be created.
     pub fn start(config: GatewayConfig) -> io::Result<Self> {
         let address = config.listener.local_addr()?;
         config.listener.set_nonblocking(true)?;
@@ -122,23 +122,23 @@ impl Gateway {
         })
     }
 
-    /// Where it answers.
+    /// The bound address.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// What it is told about the broker.
+    /// Its view of the broker's state.
     #[must_use]
     pub const fn state(&self) -> &Arc<State> {
         &self.state
     }
 
-    /// A stop begins: `/health/ready` fails from now on. Waits for requests that have begun, at most a second; whoever asks
-    /// later is still answered.
+    /// A stop begins: `/health/ready` fails from now on. Waits for requests that have begun, at
+    /// most a second; later requests are still answered.
     pub fn begin_stop(&self) {
         self.state.stop();
-        // It says so in time, unless its thread gets no CPU time.
+        // The thread reports in time unless it is starved of CPU.
         self.idle.recv_timeout(STOP_TIME_MAX * 2).ok();
     }
 }
@@ -153,7 +153,7 @@ impl Drop for Gateway {
     }
 }
 
-/// What takes long is done after everything else.
+/// Gives a helper thread a low priority.
 fn yield_to_all() {
     rustix::process::setpriority_process(None, HELPER_NICE).ok();
 }
@@ -165,7 +165,8 @@ fn run(
     left: oneshot::Receiver<()>,
     is_idle: Sender<()>,
 ) {
-    // On Linux this is about the calling thread alone. Without the right to it the thread has the usual rank.
+    // On Linux this affects only the calling thread. If it is refused, the priority stays
+    // unchanged.
     if let Err(error) = rustix::process::setpriority_process(None, NICE) {
         tracing::debug!(%error, "the HTTP thread keeps the usual rank");
     }

@@ -1,7 +1,7 @@
-//! What the gateway knows of the broker.
+//! The gateway's view of the broker.
 //!
-//! Owns: how far the start is, what serves, the newest metadata, whether a stop is under way.
-//! Never: makes whoever tells it something wait.
+//! Owns: startup progress, the serving broker, the newest metadata, and the stop flag.
+//! Never: blocks a writer.
 //! Invariants: the phase only moves forward.
 //! Source: docs/design/gateway.md#structure, docs/design/gateway.md#health-and-alerts.
 
@@ -16,11 +16,11 @@ use tokio::sync::{Mutex, watch};
 
 use crate::cores::Guest;
 
-/// How far the broker is.
+/// The broker's phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Phase {
-    /// It reads what the last run left.
+    /// It is recovering its data.
     Starting = 0,
     /// Every core serves.
     Serving = 1,
@@ -43,7 +43,7 @@ pub struct Serving {
     pub cores: Vec<CoreMeters>,
 }
 
-/// What the start does at present.
+/// The current startup step.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Step {
     pub(crate) what: &'static str,
@@ -51,7 +51,7 @@ pub(crate) struct Step {
     pub(crate) of: u16,
 }
 
-/// Shared by whoever knows something and the HTTP thread.
+/// State shared between the broker's threads and the HTTP thread.
 pub struct State {
     phase: watch::Sender<Phase>,
     step: watch::Sender<&'static str>,
@@ -86,7 +86,7 @@ impl Default for State {
 }
 
 impl State {
-    /// The start now does `what`, in `parts`; zero if it has none that could be counted.
+    /// Begins the startup step `what`, which has `parts` parts; zero if they cannot be counted.
     pub fn begin(&self, what: &'static str, parts: u16) {
         self.steps_done.store(0, Ordering::Relaxed);
         self.steps.store(parts, Ordering::Relaxed);
@@ -147,7 +147,7 @@ impl State {
         self.serving.get()
     }
 
-    /// Who asks the cores; there is one.
+    /// Takes the only guest handle.
     pub(crate) fn take_guest(&self) -> Option<Guest> {
         self.guest.try_lock().ok()?.take()
     }

@@ -1,8 +1,8 @@
-//! Sizes, places and traffic of every partition and group, as the cores told them a moment ago.
+//! Recent sizes, offsets and traffic of every partition and group.
 //!
 //! Owns: the newest survey, rates since the one before.
 //! Never: asks a core more often than once a second, however many clients look.
-//! Invariants: what a core did not tell is unknown, not zero.
+//! Invariants: a value that no core reported is unknown, not zero.
 //! Source: docs/design/gateway.md#meters.
 
 use std::cell::{Cell, RefCell};
@@ -27,7 +27,7 @@ use crate::cores::Cores;
 /// How old a survey may be.
 const AGE_MAX: Duration = Duration::from_secs(1);
 
-/// What a group committed: (topic, partition, offset).
+/// A group's commits: (topic, partition, offset).
 pub(crate) type Commits = Vec<(String, PartitionId, i64)>;
 
 /// A consumer group.
@@ -50,7 +50,7 @@ impl Group {
     }
 }
 
-/// What clients do to a topic, per second.
+/// A topic's traffic per second.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Rates {
     pub(crate) records_in: f64,
@@ -58,7 +58,7 @@ pub(crate) struct Rates {
     pub(crate) bytes_out: f64,
 }
 
-/// What clients had done to each topic at one moment.
+/// The traffic totals of each topic at one moment.
 #[derive(Debug)]
 struct Seen {
     at: Instant,
@@ -72,7 +72,7 @@ pub(crate) struct Tables {
     partitions: Rc<BTreeMap<TopicPartition, PartitionRow>>,
     traffic: BTreeMap<TopicId, Traffic>,
     rates: BTreeMap<TopicId, Rates>,
-    /// What the next rates are measured from.
+    /// The baseline for the next rates.
     seen: Rc<Seen>,
     groups: Result<BTreeMap<String, Rc<Group>>, GroupError>,
 }
@@ -81,14 +81,15 @@ pub(crate) struct Tables {
 #[derive(Debug, Default)]
 pub(crate) struct Kept {
     tables: RefCell<Option<Rc<Tables>>>,
-    /// Something was changed since it was begun.
+    /// Set if a change was made after the survey began.
     is_old: Cell<bool>,
-    /// Held by who makes the next.
+    /// Held while the next survey runs.
     turn: Mutex<()>,
 }
 
 impl Kept {
-    /// A survey that is at most a second old. Whoever comes while one is made gets the same; it is finished even if he goes.
+    /// A survey that is at most a second old. Concurrent callers share one survey, which completes
+    /// even if they leave.
     ///
     /// # Errors
     /// The cores do not answer.
@@ -107,7 +108,7 @@ impl Kept {
         self.tables.borrow().clone()
     }
 
-    /// The next survey is a new one.
+    /// Invalidates the cached survey.
     pub(crate) fn forget(&self) {
         self.is_old.set(true);
     }
@@ -201,7 +202,7 @@ impl Tables {
         }
     }
 
-    /// A partition, if its core told of it.
+    /// A partition, if its core reported it.
     pub(crate) fn partition(
         &self,
         topic: TopicId,
@@ -210,7 +211,7 @@ impl Tables {
         self.partitions.get(&TopicPartition { topic, partition })
     }
 
-    /// Every partition of a topic that a core told of.
+    /// Every partition of a topic that a core reported.
     pub(crate) fn of_topic(&self, topic: &TopicView) -> impl Iterator<Item = &PartitionRow> {
         let at = |partition| TopicPartition {
             topic: topic.id,
@@ -221,12 +222,12 @@ impl Tables {
             .map(|(_, row)| row)
     }
 
-    /// What clients did to a topic since the broker started.
+    /// A topic's traffic since the broker started.
     pub(crate) fn traffic(&self, topic: TopicId) -> Traffic {
         self.traffic.get(&topic).copied().unwrap_or_default()
     }
 
-    /// What clients do to a topic; `None` until there were two surveys.
+    /// A topic's rates; `None` until there were two surveys.
     pub(crate) fn rates(&self, topic: TopicId) -> Option<Rates> {
         self.rates.get(&topic).copied()
     }
@@ -234,12 +235,12 @@ impl Tables {
     /// Every group by name.
     ///
     /// # Errors
-    /// A coordinator still reads its log: a list without its groups would be a lie.
+    /// A coordinator is still loading, so the list would be incomplete.
     pub(crate) fn groups(&self) -> Result<&BTreeMap<String, Rc<Group>>, Problem> {
         self.groups.as_ref().map_err(|error| Problem::from(*error))
     }
 
-    /// How many records of a partition are behind a committed offset; `None` if that cannot be said.
+    /// The number of records after a committed offset; `None` if unknown.
     pub(crate) fn lag(
         &self,
         topic: TopicId,

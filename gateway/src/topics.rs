@@ -1,8 +1,8 @@
-//! Topics over HTTP: lists, details, changes and what they would do.
+//! Topics over HTTP: lists, details, changes and dry runs.
 //!
 //! Owns: the form of topics, partitions and configurations as data.
-//! Never: decides what is allowed; the broker refuses what is not.
-//! Invariants: with `dry_run=true` nothing changes, and the answer is what would.
+//! Never: validates a change; the broker does.
+//! Invariants: with `dry_run=true` nothing changes, and the answer describes the planned change.
 //! Source: docs/design/gateway.md#http.
 
 pub(crate) mod purge;
@@ -28,10 +28,10 @@ use crate::list::{Column, List};
 use crate::query::Query;
 use crate::tables::{Rates, Tables};
 
-/// Parameters of whatever changes something.
+/// The parameters of every mutating request.
 pub(crate) const CHANGE: &[&str] = &["dry_run"];
 
-/// What a change would do to one thing.
+/// One step of a planned change.
 pub(crate) fn step(what: &str, before: &Value, after: &Value, effect: &str) -> Value {
     json!({ "what": what, "before": before, "after": after, "effect": effect })
 }
@@ -42,7 +42,7 @@ pub(crate) const LIST: &[&str] = &["q", "sort", "limit", "page", "internal"];
 /// Whether nothing is to be changed.
 ///
 /// # Errors
-/// The parameter has a value that is none.
+/// The parameter is invalid.
 pub(crate) fn is_dry_run(query: &Query) -> Result<bool, Problem> {
     flag(query, "dry_run")
 }
@@ -168,7 +168,7 @@ pub(crate) async fn list(ask: Ask) -> Result<Answer, Problem> {
 /// `GET /v1/topics/{topic}`.
 ///
 /// # Errors
-/// There is none, or the cores do not answer.
+/// There is no such topic, or the cores do not answer.
 pub(crate) async fn describe(ask: Ask) -> Result<Answer, Problem> {
     let view = find(&ask.visitor, ask.name(0))?;
     let tables = ask.visitor.tables().await?;
@@ -223,7 +223,7 @@ pub(crate) async fn configs(ask: Ask) -> Result<Answer, Problem> {
     ))
 }
 
-/// More than fits is more than there may be.
+/// A value that does not fit the type exceeds the limit anyway.
 fn small(count: Whole) -> u32 {
     u32::try_from(count.0).unwrap_or(u32::MAX)
 }

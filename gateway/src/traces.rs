@@ -2,7 +2,7 @@
 //!
 //! Owns: their form in OTLP, sending them.
 //! Never: follows every request: only those that the history keeps.
-//! Invariants: a collector that does not answer costs a helper thread some seconds, and nobody else anything.
+//! Invariants: an unresponsive collector only blocks a helper thread for some seconds.
 //! Source: OTLP 1.5 over HTTP with JSON; docs/design/gateway.md#health-and-alerts.
 
 use std::time::Duration;
@@ -36,7 +36,7 @@ fn span(trace: &Trace, (id, parent): (&str, Option<&str>), span: &Span) -> Value
     })
 }
 
-/// What a collector is sent.
+/// The message for a collector.
 pub(crate) fn message(traces: &[Trace], cluster: &str) -> Value {
     let spans = traces.iter().flat_map(|trace| {
         let root = format!("{}0000", trace.id.get(..12).unwrap_or_default());
@@ -57,7 +57,7 @@ pub(crate) fn message(traces: &[Trace], cluster: &str) -> Value {
     }] })
 }
 
-/// Sends the traces of a second, if there are some and somebody wants them.
+/// Sends the traces of a second, if there are any and a collector is configured.
 pub(crate) async fn send(desk: &Desk, traces: Vec<Trace>) {
     let Some(endpoint) = desk.traces_to.clone().filter(|_| !traces.is_empty()) else {
         return;

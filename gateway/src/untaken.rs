@@ -1,6 +1,6 @@
-//! Long answers that wait to be taken.
+//! Large responses that clients have not read yet.
 //!
-//! Owns: how much memory they may have together.
+//! Owns: their total memory budget.
 //! Never: breaks an answer off that has begun.
 //! Invariants: bytes count until the last of them was handed to the kernel, or the client is gone.
 //! Source: ARCHITECTURE.md#invariants (A9).
@@ -15,10 +15,10 @@ use model::limits::http::ANSWERS_BYTES_MAX;
 
 use crate::desk::Desk;
 
-/// Bytes of an answer that need not be counted: as many as there may be connections take little.
+/// Responses up to this size are not counted: one per connection takes little memory.
 const SHORT: usize = 64 * 1024;
 
-/// Text that counts while it lives.
+/// Text that is charged to the budget until it is dropped.
 struct Counted {
     text: Bytes,
     all: Arc<AtomicUsize>,
@@ -47,7 +47,7 @@ pub(crate) fn count(desk: &Desk, text: Bytes) -> Result<Bytes, Problem> {
     }
 }
 
-/// The same for one of many pieces that may wait together: each counts.
+/// Charges one piece of a stream. Many may be queued, so each one counts.
 ///
 /// # Errors
 /// Clients left too much untaken.

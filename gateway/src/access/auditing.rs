@@ -1,7 +1,7 @@
 //! Audit events of the gateway on their way to the audit log.
 //!
 //! Owns: the queue of logins, denials and operators' actions.
-//! Never: records what the guard has seen itself.
+//! Never: records events that the guard audits itself.
 //! Invariants: no request waits for it; events that are lost are counted in the log.
 //! Source: docs/design/security.md#audit.
 
@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use crate::desk::Desk;
 
-/// Events of this long go to a core together.
+/// Events are batched for this long.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// Events that no request waits for.

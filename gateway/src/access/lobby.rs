@@ -1,7 +1,7 @@
 //! Connections that have not logged in yet.
 //!
 //! Owns: their share of the connections, and the pace of their TLS handshakes.
-//! Never: refuses a newcomer, because then a flood would lock everybody out.
+//! Never: refuses a newcomer, because then a flood would lock all clients out.
 //! Invariants: at most `STRANGERS_MAX` wait; beyond that the oldest of a crowded network is closed, or else the oldest of all.
 //! Source: docs/design/security.md#limits (V4).
 
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use model::limits::http::STRANGERS_MAX;
 use tokio::sync::Notify;
 
-/// Places from which a network is crowded: more than a browser or a few gRPC clients take.
+/// The slot count at which a network is crowded: more than a browser or a few gRPC clients take.
 const CROWD: usize = 16;
 /// A network may begin one handshake in this time. One with an RSA key keeps the thread busy for 1.5 ms.
 const HANDSHAKE_PAUSE: Duration = Duration::from_millis(5);

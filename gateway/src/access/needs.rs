@@ -2,7 +2,7 @@
 //!
 //! Owns: [`Needs`], and its text in the OpenAPI document.
 //! Never: looks whether a resource exists (V3).
-//! Invariants: needs are judged before the query and the body of a request are read.
+//! Invariants: needs are checked before the query and the body of a request are read.
 //! Source: docs/design/security.md#authorization.
 
 use api::Problem;
@@ -23,10 +23,10 @@ pub(crate) enum On {
     Audit,
 }
 
-/// What a request must bring.
+/// The requirement of a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Needs {
-    /// Any login. The answer is filtered, or the guard judges the commands behind it.
+    /// Any login. The answer is filtered, or the guard authorizes the commands behind it.
     Login,
     /// This right.
     Right(Operation, On),
@@ -48,7 +48,7 @@ impl On {
 }
 
 impl Needs {
-    /// Judges a request with these names in its path.
+    /// Authorizes a request with these names in its path.
     ///
     /// # Errors
     /// The login has ended, or a right is missing.

@@ -1,7 +1,8 @@
 //! The other end of a connection, and the logins of its requests.
 //!
 //! Owns: the TLS handshake, which credential of a request counts, the steps of a login.
-//! Never: believes a header about the client's address; accepts a secret that others could have read on its way.
+//! Never: trusts a header about the client's address; accepts a secret that others could have read
+//! in transit.
 //! Invariants: every request brings its own credential, because a proxy sends those of many users over one connection.
 //! Source: docs/design/security.md#tls, docs/design/security.md#authentication, docs/design/security.md#limits; ADR-0026.
 
@@ -48,7 +49,8 @@ pub(crate) struct Peer {
     /// Its place in the share of its first user.
     claim: Cell<Option<Claim>>,
     evicted: Rc<Notify>,
-    /// The sender of requests without a credential: the owner of the certificate, or anybody if there are no logins.
+    /// The sender of requests without a credential: the owner of the certificate, or an anonymous
+    /// client if there are no logins.
     owner: OnceCell<Rc<Visitor>>,
     /// The last login by header. The lock lets a connection try one login at a time.
     last: Mutex<Option<(Fingerprint, Rc<Visitor>)>>,
@@ -70,7 +72,7 @@ impl Peer {
         Rc::new(peer)
     }
 
-    /// Takes more places in the lobby. The first login frees them all.
+    /// Takes more slots in the lobby. The first login frees them all.
     pub(crate) fn take_places(&self, count: usize) {
         let access = &self.desk.access;
         if access.policy.is_enforced {
@@ -83,7 +85,8 @@ impl Peer {
         }
     }
 
-    /// Waits until the connection has not logged in in time, or its login has ended. It may still finish its request.
+    /// Waits until the login deadline passes or the login ends. The connection may still finish its
+    /// request.
     pub(crate) async fn overdue(&self) {
         self.found_without_login(1).await;
     }
@@ -198,7 +201,7 @@ impl Peer {
     /// Finds the sender of a request: by `Authorization`, else by cookie, else by certificate.
     ///
     /// # Errors
-    /// The request has no valid credential, or the broker cannot judge it now.
+    /// The request has no valid credential, or the broker cannot check it now.
     pub(crate) async fn identify(&self, headers: &HeaderMap) -> Result<Rc<Visitor>, Problem> {
         if !self.desk.access.policy.is_enforced {
             let login = || Login::unlimited(Principal::new(ANONYMOUS, self.address, Proof::None));
@@ -272,7 +275,8 @@ impl Peer {
         Ok(visitor)
     }
 
-    /// The broker judges the credential, slows guessing down and audits failures, as it does for Kafka clients.
+    /// The broker checks the credential, slows guessing down and audits failures, as it does for
+    /// Kafka clients.
     async fn log_in(&self, mut input: LoginInput) -> Result<Login, Problem> {
         let takes = |mechanism: &Mechanism| {
             *mechanism != Mechanism::OAuthBearer || matches!(input, LoginInput::Bearer(_))

@@ -1,4 +1,4 @@
-//! What one user may hold of the HTTP port.
+//! Per-user limits of the HTTP port.
 //!
 //! Owns: the share of each user who is connected.
 //! Never: applies on a broker without logins.

@@ -228,7 +228,7 @@ impl Visitor {
     /// Does `work` for as long as `judge` agrees. This ends streams and waits after a revocation.
     ///
     /// # Errors
-    /// Those of both.
+    /// The errors of `judge` and of `work`.
     pub(crate) async fn watching<T>(
         &self,
         judge: impl Fn() -> Result<(), Problem>,
@@ -376,7 +376,7 @@ impl Visitor {
         Ok(scheme.cookie(broker::serving(&self.desk)?, "", 0))
     }
 
-    /// Audits something that the guard does not see.
+    /// Audits an action that the guard does not see.
     pub(crate) fn note(&self, action: &'static str, result: AuditResult, resource: String) {
         if self.is_judged() {
             self.desk.access.events.push(AuditEvent {

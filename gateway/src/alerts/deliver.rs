@@ -1,9 +1,9 @@
 //! Bringing news to sinks.
 //!
 //! Owns: requests to the outside, on a helper thread.
-//! Never: waits long, or holds up the next judgement.
-//! Invariants: what could not be delivered is tried again at the next judgement; a secret stands only where the sink has it,
-//! whatever a series is called.
+//! Never: waits long, or holds up the next evaluation.
+//! Invariants: a failed delivery is retried at the next evaluation; secrets are substituted only in
+//! the sink's own fields, never in series names.
 //! Source: docs/design/gateway.md#health-and-alerts.
 
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ use crate::desk::Desk;
 /// Time for one delivery.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Tells each sink its news.
+/// Sends each sink its notifications.
 pub(super) async fn tell(desk: &Desk, news: BTreeMap<String, News>, second: i64) {
     let cluster = desk.cluster_name();
     for (name, news) in news {
@@ -70,7 +70,7 @@ fn post(message: &Message) -> Result<(), String> {
     sent.map(drop).map_err(|error| error.to_string())
 }
 
-/// Puts secrets where `{secret:NAME}` stands.
+/// Replaces each `{secret:NAME}` with its secret.
 fn fill(operator: &dyn Operator, text: &str) -> Result<String, String> {
     let mut filled = String::new();
     let mut rest = text;

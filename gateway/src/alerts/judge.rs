@@ -1,9 +1,9 @@
 //! Holding rules against values.
 //!
 //! Owns: since when each condition holds, whether that is long enough.
-//! Never: fires for what is not known.
-//! Invariants: an alert ends when its condition does, its rule is gone, or nothing was heard of its series for long: a device
-//! that stands still says nothing either.
+//! Never: fires on a missing value.
+//! Invariants: an alert ends when its condition does, its rule is gone, or its series has had no
+//! data for long. A short gap is not enough: a stalled device reports nothing either.
 //! Source: docs/design/gateway.md#health-and-alerts.
 
 use std::collections::BTreeMap;
@@ -12,9 +12,9 @@ use super::rules::Rule;
 use crate::history::History;
 use crate::list::fits_whole;
 
-/// How old the newest value may be: groups are looked at once a minute.
+/// How old the newest value may be: groups are sampled once a minute.
 const AGE_MAX: i64 = 90;
-/// How long an alert stays as it is while nothing is heard of its series.
+/// How long an alert keeps its state while its series has no data.
 const SILENCE_MAX: i64 = 600;
 
 /// A rule and a series.
@@ -32,12 +32,12 @@ pub(super) struct Alert {
     pub(super) heard: i64,
     /// When each sink was told last.
     pub(super) told: BTreeMap<String, i64>,
-    /// When it was over.
+    /// When it was resolved.
     pub(super) until: Option<i64>,
     pub(super) rule: Rule,
 }
 
-/// Brings `alerts` up to now; gives those that ended.
+/// Updates `alerts` and returns the resolved ones.
 pub(super) fn judge(
     rules: &BTreeMap<String, Rule>,
     history: &History,

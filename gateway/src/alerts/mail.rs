@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// Port on which servers want TLS from the first byte on.
 const TLS_AT_ONCE: u16 = 465;
 
-/// Anything one can talk through.
+/// A bidirectional byte stream.
 trait Stream: Read + Write {}
 impl<S: Read + Write> Stream for S {}
 
@@ -134,7 +134,7 @@ impl Talk {
         let mut answer = String::new();
         loop {
             let mut line = String::new();
-            // Longer ones are no mail server's.
+            // No mail server sends longer lines.
             let read = self.0.by_ref().take(4_096).read_line(&mut line);
             if read.map_err(|error| error.to_string())? == 0 {
                 return Err("the mail server hung up".to_owned());

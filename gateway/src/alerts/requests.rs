@@ -1,6 +1,6 @@
 //! Alerts, rules and sinks over HTTP.
 //!
-//! Owns: their form as data; changes of them, kept before they are answered.
+//! Owns: their JSON form; changes are persisted before they are answered.
 //! Never: shows a secret.
 //! Invariants: none.
 //! Source: docs/design/gateway.md#http, docs/design/gateway.md#health-and-alerts.
@@ -30,7 +30,7 @@ fn time(second: i64) -> String {
     date_text(second.saturating_mul(1_000))
 }
 
-/// `GET /v1/alerts`: what is wrong now, and what was, the newest first.
+/// `GET /v1/alerts`: current and past alerts, newest first.
 pub(crate) fn list(ask: &Ask) -> Answer {
     Answer::json(&shown(&ask.visitor))
 }
@@ -112,9 +112,9 @@ pub(crate) fn list_rules(ask: &Ask) -> Answer {
     Answer::json(&json!({ "total": items.len(), "items": items }))
 }
 
-/// Changes what outlives the process. It holds once it is on the device.
+/// Changes the persistent state. The change takes effect once it is on disk.
 async fn change(ask: &Ask, change: impl FnOnce(&mut Kept)) -> Result<(), Problem> {
-    // The next change begins with what this one has left.
+    // The next change must start from this one's result.
     let _turn = ask.desk.alerts.changing.lock().await;
     let mut kept = ask.desk.alerts.kept.borrow().clone();
     change(&mut kept);
@@ -156,7 +156,7 @@ fn check_name(name: &str) -> Result<String, Problem> {
 /// `PUT /v1/alert-rules/{name}`.
 ///
 /// # Errors
-/// The rule says nothing that could be judged.
+/// The rule is invalid.
 pub(crate) async fn change_rule(ask: Ask) -> Result<Answer, Problem> {
     let name = check_name(ask.name(0))?;
     let rule: Rule = ask.body_as()?;
@@ -166,10 +166,10 @@ pub(crate) async fn change_rule(ask: Ask) -> Result<Answer, Problem> {
     Ok(Answer::json(&shown))
 }
 
-/// `DELETE /v1/alert-rules/{name}`: a built-in rule is as it was again.
+/// `DELETE /v1/alert-rules/{name}`: a built-in rule returns to its default.
 ///
 /// # Errors
-/// There is none.
+/// There is no such rule.
 pub(crate) async fn remove_rule(ask: Ask) -> Result<Answer, Problem> {
     let name = ask.name(0).to_owned();
     if !ask.desk.alerts.kept.borrow().rules.contains_key(&name) {
@@ -216,10 +216,10 @@ struct Silence {
     lasts: String,
 }
 
-/// `POST /v1/alerts/silences`: nobody is told of these series for a while; `0s` ends it.
+/// `POST /v1/alerts/silences`: silences these series for a while; `0s` ends it.
 ///
 /// # Errors
-/// The time is none.
+/// The duration is invalid.
 pub(crate) async fn silence(ask: Ask) -> Result<Answer, Problem> {
     let wanted: Silence = ask.body_as()?;
     let seconds = duration_ms(&wanted.lasts).map(|ms| ms / 1_000);
@@ -269,7 +269,7 @@ pub(crate) fn list_sinks(ask: &Ask) -> Answer {
 /// `PUT /v1/sinks/{name}`.
 ///
 /// # Errors
-/// It could never be told anything.
+/// The sink is invalid.
 pub(crate) async fn change_sink(ask: Ask) -> Result<Answer, Problem> {
     let name = check_name(ask.name(0))?;
     let sink: Sink = ask.body_as()?;
@@ -289,7 +289,7 @@ fn sink(ask: &Ask) -> Result<Sink, Problem> {
 /// `DELETE /v1/sinks/{name}`.
 ///
 /// # Errors
-/// There is none.
+/// There is no such sink.
 pub(crate) async fn remove_sink(ask: Ask) -> Result<Answer, Problem> {
     sink(&ask)?;
     let name = ask.name(0).to_owned();
@@ -297,10 +297,10 @@ pub(crate) async fn remove_sink(ask: Ask) -> Result<Answer, Problem> {
     Ok(Answer::empty())
 }
 
-/// `POST /v1/sinks/{name}/test`: tells it something harmless.
+/// `POST /v1/sinks/{name}/test`: sends a test message.
 ///
 /// # Errors
-/// It cannot be told.
+/// The delivery failed.
 pub(crate) async fn try_sink(ask: Ask) -> Result<Answer, Problem> {
     let sink = sink(&ask)?;
     let now = ask.desk.second();

@@ -1,6 +1,6 @@
-//! Rules: which value is wrong, and for how long it must be.
+//! Alert rules: a threshold and a minimum duration.
 //!
-//! Owns: [`Rule`], those that are built in.
+//! Owns: [`Rule`] and the built-in rules.
 //! Never: fires for a moment: a rule has a time that its condition must last.
 //! Invariants: a rule has one limit, above or below.
 //! Source: docs/design/gateway.md#metrics, docs/design/gateway.md#health-and-alerts.
@@ -32,7 +32,7 @@ impl Severity {
     }
 }
 
-/// What must not be.
+/// An alert rule.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Rule {
@@ -47,13 +47,13 @@ pub(super) struct Rule {
     pub(super) lasts: String,
     #[serde(default)]
     pub(super) severity: Severity,
-    /// Sinks that are told; all without it.
+    /// The sinks to notify; empty means all.
     #[serde(default)]
     pub(super) to: Vec<String>,
-    /// What people should know or do.
+    /// A description or advice for operators.
     #[serde(default)]
     pub(super) about: String,
-    /// It rests.
+    /// Whether the rule is disabled.
     #[serde(default)]
     pub(super) off: bool,
 }
@@ -68,13 +68,13 @@ impl Rule {
         duration_ms(&self.lasts).unwrap_or(0) / 1_000
     }
 
-    /// Whether a value is wrong.
+    /// Whether a value violates the rule.
     pub(super) fn is_broken_by(&self, value: f64) -> bool {
         self.above.is_some_and(|limit| value > limit)
             || self.below.is_some_and(|limit| value < limit)
     }
 
-    /// Whether a sink is to hear of it.
+    /// Whether the rule notifies this sink.
     pub(super) fn concerns(&self, sink: &str) -> bool {
         self.to.is_empty() || self.to.iter().any(|to| to == sink)
     }
@@ -105,7 +105,7 @@ impl Rule {
     }
 }
 
-/// Rules that hold without anybody having written them. Who puts another of the same name changes it.
+/// The built-in rules. A rule of the same name overrides one.
 pub(super) fn built_in() -> BTreeMap<String, Rule> {
     const RULES: [(&str, &str, f64, bool, &str, Severity, &str); 8] = [
         (

@@ -1,4 +1,4 @@
-//! Whom alerts are told, and in which form.
+//! Alert sinks and their message formats.
 //!
 //! Owns: [`Sink`], and the text of each form.
 //! Never: holds a secret: `{secret:NAME}` stands for a file in the folder of `alerts.secrets`.
@@ -16,7 +16,7 @@ use super::judge::{Alert, Place};
 /// Letters of a text field.
 const TEXT_MAX: usize = 2_048;
 
-/// Somebody who is told.
+/// A destination for notifications.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "lowercase", deny_unknown_fields)]
 pub(super) enum Sink {
@@ -32,7 +32,7 @@ pub(super) enum Sink {
         #[serde(default = "pagerduty")]
         url: String,
     },
-    /// Any address with a body in which `{text}` stands for the message, such as a sender of short messages.
+    /// Any address with a body in which `{text}` stands for the message, such as an SMS gateway.
     Template {
         url: String,
         body: String,
@@ -59,7 +59,7 @@ fn form() -> String {
     "application/json".to_owned()
 }
 
-/// What is sent over HTTP.
+/// An outgoing HTTP message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Message {
     pub(super) url: String,
@@ -94,7 +94,7 @@ fn data(place: &Place, alert: &Alert, cluster: &str) -> Value {
 
 impl Sink {
     /// # Errors
-    /// A field is missing or too long, or a secret stands in it as it is.
+    /// A field is missing or too long, or it contains a literal secret.
     pub(super) fn check(&self) -> Result<(), Problem> {
         let bad = |detail: String| Err(Problem::new(BAD_BODY, detail));
         if let Some(url) = self.url()
@@ -125,7 +125,7 @@ impl Sink {
     /// The same with secrets in place of their names.
     ///
     /// # Errors
-    /// There is none of a name.
+    /// A named secret does not exist.
     pub(super) fn filled(
         mut self,
         secret: impl Fn(&str) -> Result<String, String>,
@@ -153,7 +153,7 @@ impl Sink {
         }
     }
 
-    /// What this sink is sent about `news`; PagerDuty wants one message for each.
+    /// This sink's messages for `news`; PagerDuty wants one message for each.
     pub(super) fn messages(&self, news: &[(Place, Alert)], cluster: &str) -> Vec<Message> {
         let message = |url: &str, body: &Value| Message {
             url: url.to_owned(),
@@ -195,7 +195,7 @@ impl Sink {
             }
             Self::Template { url, body, form } => {
                 let text = text(news, cluster);
-                // As part of JSON it must not end the text around it.
+                // Inside JSON the text must be escaped.
                 let text = match form.contains("json") {
                     true => json!(text).to_string().trim_matches('"').to_owned(),
                     false => text,

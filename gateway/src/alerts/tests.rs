@@ -67,7 +67,7 @@ fn a_rule_fires_after_its_time_and_ends_with_its_condition() {
     assert_eq!(look(&history, 45), (0, 0, 1));
     put(&mut history, 60, 90.0);
     assert_eq!(look(&history, 60), (1, 0, 0));
-    // Nothing is heard of it.
+    // Its series has no data.
     assert_eq!(look(&history, 91), (1, 1, 0));
     assert_eq!(look(&history, 300), (1, 1, 0), "silence is no good news");
     assert_eq!(look(&history, 700), (0, 0, 1));

@@ -1,6 +1,6 @@
 //! The console is in the program.
 //!
-//! Owns: what a browser gets.
+//! Owns: the responses that a browser gets.
 //! Never: part of the product.
 //! Invariants: none.
 //! Source: docs/design/gateway.md#console.

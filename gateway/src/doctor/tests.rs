@@ -1,6 +1,6 @@
 //! The bundle has no secrets.
 //!
-//! Owns: what is taken out, and what stays.
+//! Owns: the redaction cases.
 //! Never: part of the product.
 //! Invariants: none.
 //! Source: docs/design/gateway.md#http.

@@ -1,8 +1,8 @@
-//! How far readers are behind: in records, in bytes, in time, and whether they catch up.
+//! Consumer lag in records, bytes and time, and its trend.
 //!
-//! Owns: what is asked of the cores for that, times of records that were looked at, the pace of each group.
-//! Never: reads a record twice while its reader stands still.
-//! Invariants: what is not known is `None`, never 0; time grows while nothing is read.
+//! Owns: the queries to the cores, a cache of record timestamps, and the pace of each group.
+//! Never: reads a record twice for a consumer that has not moved.
+//! Invariants: an unknown value is `None`, never 0; time grows while nothing is read.
 //! Source: docs/design/gateway.md#meters.
 
 use std::cell::RefCell;
@@ -25,19 +25,20 @@ use crate::cores::Cores;
 use crate::desk::Desk;
 use crate::history::real;
 
-/// Times that are remembered.
+/// Cached timestamps.
 const TIMES_MAX: usize = 4 * PLACES_MAX;
 /// Partitions that are read at a time: each gives a whole batch.
 const READ_AT_A_TIME: usize = 16;
-/// From how long ago a pace is measured: half of this at least, once a group has been seen for so long.
+/// The window for measuring a pace. At least half of it is used once a group has been seen that
+/// long.
 const PACE_SPAN: Duration = Duration::from_secs(300);
-/// Over a shorter time a single commit would look like a race.
+/// Over a shorter time a single commit would look like a burst.
 const PACE_SPAN_MIN: Duration = Duration::from_secs(5);
 
-/// Where somebody reads on.
+/// A consumer's position.
 pub(crate) type Place = (TopicPartition, Offset);
 
-/// What lies behind a place.
+/// The backlog after a position.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Behind {
     pub(crate) bytes: Option<u64>,
@@ -45,14 +46,14 @@ pub(crate) struct Behind {
     pub(crate) since_ms: Option<i64>,
 }
 
-/// What is remembered between two looks.
+/// The state kept between two measurements.
 #[derive(Debug, Default)]
 pub(crate) struct Trail {
     times: RefCell<BTreeMap<Place, i64>>,
     paces: RefCell<BTreeMap<String, Walk>>,
 }
 
-/// Measures at most [`PLACES_MAX`] places, the first ones; the others stay unknown.
+/// Measures the first [`PLACES_MAX`] positions; the others stay unknown.
 pub(crate) async fn measure(desk: &Desk, places: &[Place]) -> BTreeMap<Place, Behind> {
     let Ok(cores) = desk.cores_as_broker() else {
         return BTreeMap::new();
@@ -75,7 +76,7 @@ pub(crate) async fn measure(desk: &Desk, places: &[Place]) -> BTreeMap<Place, Be
     behind.collect()
 }
 
-/// Asks each core for the bytes behind the places that it has.
+/// Asks each core for the bytes after its positions.
 pub(crate) async fn weigh(desk: &Desk, cores: &Cores, places: &[Place]) -> BTreeMap<Place, u64> {
     let mut known = BTreeMap::new();
     let Some(catalogue) = desk.state.catalogue() else {
@@ -140,7 +141,8 @@ async fn read_times(desk: &Desk, cores: &Rc<Cores>, places: &[Place]) {
     }
 }
 
-/// Time of the record at `offset`. Records of a batch are taken as evenly spread over its time, so that none is opened.
+/// Estimates the time of the record at `offset` by interpolating within its batch, which avoids
+/// decoding it.
 fn time_of(fetched: &Fetched, offset: Offset) -> Option<i64> {
     let first = fetched.records.first()?;
     let (info, _) = Batches::new(first).next()?.ok()?;
@@ -150,7 +152,7 @@ fn time_of(fetched: &Fetched, offset: Offset) -> Option<i64> {
     );
     let place = i64::try_from(offset.get().saturating_sub(info.base_offset.get())).ok()?;
     let last = i64::from(info.last_offset_delta).max(1);
-    // Producers write whatever times they like.
+    // Producers may write arbitrary timestamps.
     let passed = upto.checked_sub(from)?.checked_mul(place.min(last))? / last;
     let time = from.checked_add(passed)?;
     (time >= 0).then_some(time)
@@ -171,25 +173,25 @@ struct Walk {
     /// Takes the place of `from` once it is old enough.
     next: Step,
     newest: Step,
-    /// Whether it committed since the last look.
+    /// Whether it committed since the last measurement.
     is_reading: bool,
 }
 
 /// Records per second.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Pace {
-    /// That the group commits.
+    /// Records per second that the group commits.
     pub(crate) reads: f64,
-    /// That are written to where it reads.
+    /// Records per second written to its partitions.
     pub(crate) written: f64,
-    /// Whether it committed since the last look.
+    /// Whether it committed since the last measurement.
     pub(crate) is_reading: bool,
 }
 
 impl Walk {
     fn step(&mut self, now: Step) {
         if now.committed < self.newest.committed || now.end < self.newest.end {
-            // Somebody moved the group, or it forgot a topic: what was before says nothing.
+            // The group was reset or dropped a topic, so earlier samples are meaningless.
             (self.from, self.next) = (now, now);
         } else if now.at - self.next.at >= PACE_SPAN / 2 {
             (self.from, self.next) = (self.next, now);
@@ -237,16 +239,16 @@ impl Trail {
     }
 }
 
-/// Where it goes, in words, and what there is to say in numbers.
+/// The trend of a group's lag.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Trend {
     /// Nothing is unread.
     CaughtUp,
-    /// Everything is read in so many seconds, if it goes on as in the last minutes.
+    /// At the recent pace, the group catches up in this many seconds.
     CatchingUp(f64),
     /// The distance stays about the same.
     Steady,
-    /// So many more records per second than are read.
+    /// The lag grows by this many records per second.
     FallingBehind(f64),
     /// There are members, but they commit nothing.
     Stuck,
@@ -255,7 +257,7 @@ pub(crate) enum Trend {
 }
 
 impl Trend {
-    /// What the lag, the pace and the number of members say together.
+    /// Derives the trend from the lag, the pace and the number of members.
     pub(crate) fn of(lag: u64, pace: Option<Pace>, members: usize) -> Option<Self> {
         if lag == 0 {
             return Some(Self::CaughtUp);
@@ -267,7 +269,7 @@ impl Trend {
         if reads <= 0.0 {
             return Some(Self::Stuck);
         }
-        // A tenth is within what commits in bunches look like.
+        // A tenth is within the noise of batched commits.
         let gain = reads - written;
         Some(match gain.abs() < reads * 0.1 && gain <= 0.0 {
             true => Self::Steady,

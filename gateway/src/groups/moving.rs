@@ -1,8 +1,8 @@
 //! Moving a group to other offsets.
 //!
-//! Owns: what moving would do, the move, the way back.
+//! Owns: offset resets, their preview and their undo.
 //! Never: moves a group that has members: they would overwrite it with their next commit.
-//! Invariants: a place outside what a partition holds is refused or brought to its nearest end, never committed.
+//! Invariants: an offset outside a partition's range is refused or clamped, never committed.
 //! Source: docs/design/gateway.md#http.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,10 +63,10 @@ impl Target {
     }
 }
 
-/// `POST /v1/groups/{group}/offsets`: moves a group, or says what that would do.
+/// `POST /v1/groups/{group}/offsets`: resets a group's offsets, or previews the reset.
 ///
 /// # Errors
-/// The group has members, or a place does not exist.
+/// The group has members, or a position does not exist.
 pub(crate) async fn move_offsets(ask: Ask) -> Result<Answer, Problem> {
     let wanted: Move = ask.body_as()?;
     let cores = ask.visitor.cores()?;
@@ -83,7 +83,7 @@ pub(crate) async fn move_offsets(ask: Ask) -> Result<Answer, Problem> {
     let is_dry_run = is_dry_run(&ask.query)?;
     let members = view(ask.name(0), &cores).await?;
     if is_dry_run {
-        // Whoever looks before he moves sees all of it, and what is in the way.
+        // A dry run shows the whole plan and any obstacle.
         let problem = without_members(&members).err();
         let problem = problem.map(|problem| answer::problem_json(&problem, None));
         return Ok(Answer::json(&json!({ "plan": steps, "problem": problem })));
@@ -110,7 +110,7 @@ pub(crate) async fn move_offsets(ask: Ask) -> Result<Answer, Problem> {
     Ok(Answer::json(&json!({ "plan": steps, "change": change })))
 }
 
-/// What members commit next would overwrite any move.
+/// Requires an empty group: a member's next commit would overwrite the reset.
 fn without_members(view: &GroupView) -> Result<(), Problem> {
     if view.members.is_empty() {
         return Ok(());
@@ -124,7 +124,7 @@ fn without_members(view: &GroupView) -> Result<(), Problem> {
     Err(Problem::new(GROUP_HAS_MEMBERS, detail))
 }
 
-/// Where a group is in a partition; `None` if it has no place there.
+/// A group's offset in a partition; `None` without a commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Committed {
     pub(crate) topic: String,
@@ -132,7 +132,7 @@ pub(crate) struct Committed {
     pub(crate) offset: Option<i64>,
 }
 
-/// Brings a group back to where it was.
+/// Restores a group's previous offsets.
 ///
 /// # Errors
 /// It has members by now, or the broker refuses it.
@@ -275,7 +275,7 @@ fn partition_named(place: &str) -> Result<(String, PartitionId), Problem> {
 /// Commits places for a group without members.
 ///
 /// # Errors
-/// It has members, or a place does not exist.
+/// It has members, or a position does not exist.
 pub(crate) async fn commit(
     group: &str,
     cores: &Cores,

@@ -1,4 +1,4 @@
-//! Messages of gRPC as those of HTTP, and back.
+//! Conversion between gRPC and HTTP messages.
 //!
 //! Owns: both directions.
 //! Never: changes a byte of a key or value.
@@ -165,7 +165,7 @@ pub(super) fn stored(answer: &Value) -> ProduceResponse {
     }
 }
 
-/// A question as sockets have it.
+/// A request in the WebSocket form.
 pub(super) fn question(question: StreamRequest) -> Value {
     let mut asked = Map::from_iter([("id".to_owned(), json!(question.id))]);
     let (name, value) = match question.ask {

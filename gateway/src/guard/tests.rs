@@ -1,4 +1,4 @@
-//! Requests of browsers that were sent by somebody else's page, and those of programs.
+//! Tests of cross-site browser requests and of requests from programs.
 //!
 //! Owns: hosts, origins, sizes.
 //! Never: part of the product.

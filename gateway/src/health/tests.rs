@@ -1,4 +1,4 @@
-//! What probes are told.
+//! Tests of the probes' responses.
 //!
 //! Owns: each check, sound and failed.
 //! Never: part of the product.

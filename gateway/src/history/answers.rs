@@ -1,6 +1,6 @@
 //! `GET /v1/history` and `GET /v1/latency`.
 //!
-//! Owns: stretches of time as people ask for them, series as JSON and as a table.
+//! Owns: time ranges in queries, series as JSON and as a table.
 //! Never: shows a gap as zero.
 //! Invariants: the first value of every series in an answer is of the same moment.
 //! Source: docs/design/gateway.md#http.
@@ -21,7 +21,7 @@ pub(crate) const READ: &[&str] = &["series", "from", "to", "as"];
 /// Parameters of the latency.
 pub(crate) const LATENCY: &[&str] = &["from"];
 
-/// What is shown if nobody says from when on.
+/// The default time range.
 const MINUTES: i64 = 15;
 const CSV: &str = "text/csv; charset=utf-8";
 
@@ -44,7 +44,7 @@ fn text(second: i64) -> String {
 /// `GET /v1/history`: the names of all series, or values of those that are named.
 ///
 /// # Errors
-/// A time is none, or there is no such series.
+/// A time is invalid, or there is no such series.
 pub(crate) fn read(ask: &Ask) -> Result<Answer, Problem> {
     let names: Vec<&str> = ask.query.all("series").collect();
     let now = ask.desk.second();
@@ -92,7 +92,7 @@ pub(crate) fn read(ask: &Ask) -> Result<Answer, Problem> {
     })))
 }
 
-/// JSON has no word for what is no number.
+/// JSON cannot represent NaN.
 fn number(value: &f32) -> Value {
     match value.is_finite() {
         true => json!(value),
@@ -119,10 +119,10 @@ fn table(columns: &[(&&str, &Option<Vec<f32>>)], from: i64, step: i64) -> String
     format!("time{names}\r\n{}", rows.collect::<String>())
 }
 
-/// `GET /v1/latency/slowest`: the slowest requests with what kept them waiting.
+/// `GET /v1/latency/slowest`: the slowest requests with their causes.
 ///
 /// # Errors
-/// `from` is no time.
+/// `from` is not a valid time.
 pub(crate) fn slowest(ask: &Ask) -> Result<Answer, Problem> {
     let from = second(&ask.query, "from")?.unwrap_or(ask.desk.second() - MINUTES * 60);
     Ok(Answer::json(
@@ -130,10 +130,10 @@ pub(crate) fn slowest(ask: &Ask) -> Result<Answer, Problem> {
     ))
 }
 
-/// `GET /v1/latency`: how many appends took how long, second by second.
+/// `GET /v1/latency`: a histogram of append latency per second.
 ///
 /// # Errors
-/// `from` is no time.
+/// `from` is not a valid time.
 pub(crate) fn latency(ask: &Ask) -> Result<Answer, Problem> {
     let now = ask.desk.second();
     let from = second(&ask.query, "from")?.unwrap_or(now - MINUTES * 60);

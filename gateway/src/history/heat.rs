@@ -1,4 +1,4 @@
-//! How appends were spread over durations, second by second.
+//! Histograms of append latency, one per second.
 //!
 //! Owns: [`Heat`]: one row of counts per second.
 //! Never: keeps more than a quarter of an hour.
@@ -12,10 +12,10 @@ use model::meter::Summary;
 
 /// Seconds that are kept.
 const ROWS_MAX: i64 = 900;
-/// Steps of duration, two per power of two from 16 us on.
+/// Buckets, two per power of two from 16 us on.
 pub(super) const STEPS: usize = 40;
 
-/// Counts of one second: how many appends took how long.
+/// The histogram of one second.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Row {
     pub(super) second: i64,

@@ -1,7 +1,7 @@
 //! Bringing new values to the history.
 //!
-//! Owns: what is noted each second from the cells, and every few seconds from a survey.
-//! Never: has two surveys under way; looks often while nobody does.
+//! Owns: sampling the cells each second, and a survey every few seconds.
+//! Never: runs two surveys at once; surveys often while no client watches.
 //! Invariants: a rate is the difference of a counter over the time that really passed.
 //! Source: docs/design/gateway.md#meters.
 
@@ -19,7 +19,7 @@ use crate::desk::Desk;
 use crate::tables::Tables;
 use crate::{clock, groups, process, traces};
 
-/// How often the cores are surveyed while somebody looks, and while nobody does.
+/// The survey intervals with and without a watching client.
 const SURVEY: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(60));
 /// How often the system is asked about the process.
 const PROCESS: Duration = Duration::from_secs(5);
@@ -68,7 +68,7 @@ impl Sample {
         }
     }
 
-    /// Notes what happened since `before`.
+    /// Records the changes since `before`.
     fn note(&self, before: &Self, second: i64, history: &mut History) {
         let passed = self.at.duration_since(before.at).as_secs_f64().max(0.001);
         let mut put = |name: &str, value: f64, fold| history.put(name, (second, 1), value, fold);
@@ -212,7 +212,7 @@ fn note_process(desk: &Desk, second: i64, passed: Option<Duration>) {
     }
 }
 
-/// Notes what topics and groups do.
+/// Records the series of topics and groups.
 async fn survey(desk: Rc<Desk>, second: i64, passed: Duration) {
     let _under_way = Rc::clone(&desk.surveying);
     let Ok(tables) = desk.survey().await else {

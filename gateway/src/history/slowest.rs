@@ -1,7 +1,8 @@
-//! The slowest requests, and what kept them waiting.
+//! The slowest requests, and their causes.
 //!
-//! Owns: the slowest of each second of the last quarter of an hour; what devices and cores did meanwhile.
-//! Never: asks a core: what took long lies in its cells.
+//! Owns: the slowest of each second of the last quarter of an hour; the concurrent disk and core
+//! activity.
+//! Never: queries a core: the slow spans are in its cells.
 //! Invariants: a part lies within its request.
 //! Source: docs/design/gateway.md#meters, docs/design/gateway.md#console.
 
@@ -19,14 +20,14 @@ use super::real;
 const PER_SECOND: usize = 10;
 /// Seconds that are kept.
 const SECONDS: i64 = 900;
-/// How long what devices and cores did is looked at: no request is told of later.
+/// How long disk and core spans are kept. No request is reported later than that.
 const PARTS_TIME: u64 = 10_000_000_000;
-/// Nothing shorter is worth a look, ns.
+/// The shortest span of interest, in ns.
 const LIMIT_MIN: u64 = 500_000;
 /// Requests that wait because their client wants it.
 const WAITING: [&str; 4] = ["Fetch", "JoinGroup", "SyncGroup", "Heartbeat"];
 
-/// Something that took long on a core.
+/// A slow span on a core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Part {
     pub(super) what: &'static str,
@@ -34,7 +35,7 @@ pub(super) struct Part {
     pub(super) span: Span,
 }
 
-/// A slow request with what happened meanwhile, the longest first.
+/// A slow request with its overlapping spans, longest first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Slowest {
     second: i64,
@@ -71,7 +72,8 @@ pub(crate) struct Waterfalls {
 }
 
 impl Waterfalls {
-    /// Looks at what took long since the last time. `clock` is the cores' time now, ns, and the wall's, ms.
+    /// Collects the slow spans since the last call. `clock` is the cores' time in ns and the wall
+    /// time in ms.
     pub(super) fn look(
         &mut self,
         cores: &[CoreMeters],
@@ -101,7 +103,7 @@ impl Waterfalls {
                     requests.extend(take(name, times, limit));
                 }
             });
-            // Half of a slow request's time is a reason.
+            // A span counts as a cause from half of a slow request's duration.
             let mut parts = take("device write", &meters.disk.writes, limit / 2);
             parts.extend(take("device read", &meters.disk.reads, limit / 2));
             parts.extend(take("busy core", &meters.pump.long_rounds, limit / 2));
@@ -129,7 +131,7 @@ impl Waterfalls {
         }
     }
 
-    /// Those from a second on, the slowest first.
+    /// The slow requests since a given second, slowest first.
     pub(super) fn since(&self, second: i64) -> Json {
         let mut found: Vec<&Slowest> = self
             .kept
@@ -141,7 +143,7 @@ impl Waterfalls {
         json!({ "total": items.len(), "items": items })
     }
 
-    /// Those of a second, for whoever collects traces.
+    /// The slow requests of one second, as traces.
     pub(super) fn traces(&self, second: i64) -> Vec<Trace> {
         let newest = self
             .kept
@@ -155,7 +157,7 @@ impl Waterfalls {
     }
 }
 
-/// What overlaps with a span, cut to it, the longest first.
+/// The spans that overlap a span, clipped to it, longest first.
 pub(super) fn parts_of(whole: Span, parts: &VecDeque<Part>) -> Vec<Part> {
     let cut = parts.iter().filter_map(|part| {
         let span = Span {
@@ -175,7 +177,7 @@ fn seconds(nanos: u64) -> f64 {
 }
 
 impl Slowest {
-    /// What took at least half of the time.
+    /// The cause that took at least half of the time.
     pub(super) fn blame(&self) -> Option<String> {
         let whole = self.request.span.end - self.request.span.start;
         let worst = self.parts.first()?;

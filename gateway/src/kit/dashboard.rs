@@ -1,7 +1,7 @@
 //! A dashboard: a panel for every metric of one board.
 //!
-//! Owns: the query and the unit that follow from what a metric is.
-//! Never: needs a plug-in, or the name of somebody's data source.
+//! Owns: the query and the unit that follow from a metric's type.
+//! Never: needs a plug-in, or the name of a particular data source.
 //! Invariants: counters are drawn as rates, histograms as three quantiles.
 //! Source: Grafana's JSON model, schema version 39.
 
@@ -74,7 +74,7 @@ fn title(metric: &Metric) -> String {
     first.into_iter().chain(letters).collect()
 }
 
-/// What is asked of Prometheus, and how the lines are called.
+/// The Prometheus queries and their legends.
 fn queries(metric: &Metric) -> Vec<(String, String)> {
     let Metric { name, labels, .. } = metric;
     let labels = labels.join(", ");

@@ -1,7 +1,7 @@
 //! Alerts that every operator wants.
 //!
-//! Owns: what is judged, for how long, and what to do about it.
-//! Never: wakes somebody for what mends itself.
+//! Owns: the conditions, their durations and their remedies.
+//! Never: alerts on a condition that resolves itself.
 //! Invariants: a rule says in its own words what to do.
 //! Source: docs/design/gateway.md#metrics; Prometheus alerting rules.
 
@@ -80,7 +80,7 @@ pub(super) fn write() -> String {
         groups:\n  - name: rapidmq\n    rules:\n"
         .to_owned();
     for rule in RULES {
-        // A text in JSON is one in YAML too. Memory takes everything.
+        // A JSON string is valid YAML. Writing to a `String` cannot fail.
         let quoted = |text: &str| serde_json::Value::from(text).to_string();
         write!(
             text,

@@ -1,6 +1,6 @@
-//! The files that others read.
+//! Tests of the generated files.
 //!
-//! Owns: that they are what the table says.
+//! Owns: their agreement with the table.
 //! Never: part of the product.
 //! Invariants: none.
 //! Source: docs/design/gateway.md#metrics.

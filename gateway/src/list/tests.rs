@@ -1,6 +1,6 @@
 //! Pages, filters and orders.
 //!
-//! Owns: what holds for every list.
+//! Owns: the behaviour common to all lists.
 //! Never: part of the product.
 //! Invariants: none.
 //! Source: docs/design/gateway.md#http.

@@ -33,7 +33,7 @@ const BOARDS: [(Board, &str); 4] = [
 pub fn reference() -> String {
     let mut page = HEAD.to_owned();
     for (board, title) in BOARDS {
-        // Memory takes everything.
+        // Writing to a `String` cannot fail.
         write!(
             page,
             "\n## {title}\n\n| name | kind | labels | what it is |\n| --- | --- | --- | --- |\n"

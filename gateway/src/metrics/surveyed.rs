@@ -2,7 +2,7 @@
 //!
 //! Owns: which of them have a row of their own.
 //! Never: tells clients, members or partitions apart: a scraper keeps every row for weeks.
-//! Invariants: what has no row of its own adds up as `(other)`.
+//! Invariants: topics and groups without their own row are summed as `(other)`.
 //! Source: docs/design/gateway.md#metrics.
 
 use std::cmp::Reverse;
@@ -34,7 +34,7 @@ impl Listed {
     }
 }
 
-/// What the newest survey says. While groups are not known there are no values of them.
+/// The metrics from the newest survey. Groups are omitted while they are unknown.
 pub(crate) fn survey(tables: &Tables, topics: &[TopicView]) -> Vec<Listed> {
     let mut listed = of_topics(tables, topics);
     listed.extend(of_groups(tables, topics));

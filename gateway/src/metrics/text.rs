@@ -12,7 +12,7 @@ use model::meter::{Kind, Metric, Summary, Unit};
 
 use super::{Family, Label, Listed, Sum};
 
-/// How the text looks.
+/// The exposition format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
     Prometheus,
@@ -20,7 +20,7 @@ pub(crate) enum Form {
 }
 
 impl Form {
-    /// What a scraper that accepts `accept` gets.
+    /// The format for this `Accept` header.
     pub(crate) fn of(accept: &str) -> Self {
         match accept.contains("application/openmetrics-text") {
             true => Self::OpenMetrics,
@@ -67,7 +67,7 @@ pub(crate) fn write(
 ) -> String {
     let mut page = String::with_capacity(64 << 10);
     let mut line = |text: std::fmt::Arguments<'_>| {
-        // Memory takes everything.
+        // Writing to a `String` cannot fail.
         writeln!(page, "{text}").ok();
     };
     line(format_args!(
@@ -112,7 +112,7 @@ pub(crate) fn write(
 type Line<'l> = dyn FnMut(std::fmt::Arguments<'_>) + 'l;
 
 fn head(metric: &Metric, form: Form, line: &mut Line<'_>) {
-    // OpenMetrics names a counter without the ending of its values.
+    // OpenMetrics names a counter without its `_total` suffix.
     let name = match form {
         Form::OpenMetrics if metric.kind == Kind::Counter => metric.name.trim_end_matches("_total"),
         Form::OpenMetrics | Form::Prometheus => metric.name,

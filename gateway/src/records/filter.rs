@@ -1,4 +1,4 @@
-//! What somebody looks for among records.
+//! Record filters.
 //!
 //! Owns: [`Filter`]: conditions as people type them, all of which must hold.
 //! Never: takes longer than a record's length allows; a pattern has no loops.

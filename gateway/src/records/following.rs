@@ -1,8 +1,8 @@
 //! Records as they come: server-sent events.
 //!
 //! Owns: the loop of one follower.
-//! Never: reads ahead of a client that does not take what it is sent.
-//! Invariants: the id of an event is the cursor behind it, so that a browser goes on by itself where it was.
+//! Never: reads ahead of a client that does not read.
+//! Invariants: an event's id is the cursor after it, so that a browser resumes automatically.
 //! Source: docs/design/gateway.md#records; WHATWG HTML, server-sent events.
 
 use std::rc::Rc;
@@ -24,12 +24,12 @@ use crate::either::{Either, either};
 use crate::state::Phase;
 use crate::untaken;
 
-/// Between two events of a topic in which much happens.
+/// The pause between two events of a busy topic.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Silence after which a comment tells proxies that the stream lives.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
 
-/// Sends records until the client goes or loses its right, or the broker stops.
+/// Sends records until the client disconnects or loses its right, or the broker stops.
 pub(super) fn follow(ask: Ask, reading: Reading) -> Answer {
     // One event waits while the client takes the one before.
     let (events, sent) = mpsc::channel(1);
@@ -74,7 +74,7 @@ async fn send(desk: &Desk, mut reading: Reading, events: &Sender<Bytes>) -> Resu
         }
         let wait = async {
             reading.wait_shared(desk, SILENCE_MAX).await;
-            // Records that come one by one are told together.
+            // Batch records that arrive one by one.
             let pause = told.map(|told| PAUSE.saturating_sub(clock::now() - told));
             sleep(pause.unwrap_or_default()).await;
         };

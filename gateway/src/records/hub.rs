@@ -1,8 +1,8 @@
-//! Many readers of the newest records are one reader to a core.
+//! Merges readers that tail the same position into one reader.
 //!
-//! Owns: one wait per place for whoever waits there; the newest pages, for others with the same wishes.
-//! Never: keeps waiting for nobody.
-//! Invariants: readers at the same place with the same wishes get the same page, made once.
+//! Owns: one shared wait per position; recent pages, shared by identical queries.
+//! Never: keeps a wait without readers.
+//! Invariants: identical queries at one position get the same page, built once.
 //! Source: docs/design/gateway.md#structure, docs/design/gateway.md#records.
 
 use std::cell::RefCell;
@@ -18,10 +18,10 @@ use super::reading::Page;
 
 /// Pages that are kept for other readers: they come within moments.
 const PAGES_MAX: usize = 32;
-/// Bytes of such a page; a longer one is for somebody who reads old records.
+/// Bytes of such a page; a longer one serves a catch-up read and is not shared.
 const PAGE_BYTES_MAX: usize = 256 << 10;
 
-/// Something waits here until there are records, or for a while. It ends with the last who waits.
+/// A shared wait for records. It ends when its last reader leaves.
 struct Waiting {
     is_over: watch::Receiver<bool>,
     task: AbortHandle,
@@ -33,7 +33,7 @@ impl Drop for Waiting {
     }
 }
 
-/// What a reader asks for: topic, cursor, and how he wants to see it.
+/// A reader's query: topic, cursor and view.
 pub(super) type Question = (String, String, String);
 
 /// Readers that follow.
@@ -44,7 +44,7 @@ pub(crate) struct Hub {
 }
 
 impl Hub {
-    /// Waits with all others at the same place of a topic, at most for so long; `wait` is what the first one does.
+    /// Joins the shared wait at a position, with a timeout. The first reader runs `wait`.
     pub(super) async fn wait<W>(
         &self,
         place: (String, String),
@@ -83,7 +83,7 @@ impl Hub {
         waiting
     }
 
-    /// The page that somebody else got a moment ago.
+    /// A page recently built for another reader.
     pub(super) fn find(&self, question: &Question) -> Option<Rc<Page>> {
         let pages = self.pages.borrow();
         let found = pages.iter().find(|(own, _)| own == question);
@@ -102,7 +102,7 @@ impl Hub {
         }
     }
 
-    /// Forgets pages of a moment ago: nobody follows so slowly.
+    /// Drops old pages, which no tailing reader needs any more.
     pub(crate) fn rest(&self) {
         self.pages.borrow_mut().clear();
     }

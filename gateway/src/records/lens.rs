@@ -1,7 +1,7 @@
 //! Records as a reader wants to see them.
 //!
 //! Owns: [`Lens`]: which records, and in which form; [`Found`], one of them.
-//! Never: changes what a record says.
+//! Never: changes a record's contents.
 //! Invariants: with `json=text` no digit of a number is lost, whatever reads the answer.
 //! Source: docs/design/gateway.md#records.
 
@@ -17,16 +17,16 @@ use super::value::{self, Form};
 use crate::query::Query;
 use crate::topics;
 
-/// What a reader wants to see.
+/// A reader's filter and output form.
 #[derive(Clone, Debug)]
 pub(super) struct Lens {
     filter: Filter,
     form: Form,
-    /// The same for all who wish the same.
+    /// A key that is equal for identical lenses.
     pub(super) name: String,
 }
 
-/// A record as data, with what it is sorted by.
+/// A rendered record with its sort key.
 pub(super) struct Found {
     pub(super) time: i64,
     pub(super) partition: PartitionId,

@@ -1,6 +1,6 @@
 //! `GET /v1/topics/{topic}/records`.
 //!
-//! Owns: where a reader begins, what one answer holds, the cursor of the next.
+//! Owns: the start position, the contents of a page, and the next cursor.
 //! Never: waits while there are records.
 //! Invariants: records are in the order of their times, those of one partition in the order of their offsets.
 //! Source: docs/design/gateway.md#records.
@@ -48,13 +48,13 @@ pub(crate) const PARAMETERS: &[&str] = &[
     "wait",
 ];
 
-/// Records of an answer if nobody says how many.
+/// The default number of records per response.
 const RECORDS: usize = 100;
-/// Partitions that a reader waits for at a time; with more of them he looks now and then.
+/// Partitions that a reader waits on at once. With more, it polls.
 const WAITING_MAX: usize = 64;
-/// How often that is.
+/// The polling interval.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
-/// Bytes that are opened at once. More, or compressed ones, would keep everybody else waiting.
+/// Bytes decoded on the HTTP thread. Larger or compressed batches would delay other requests.
 const AT_ONCE_BYTES: usize = 32 << 10;
 /// Bytes that the records of a batch may decompress to.
 pub(crate) const UNPACKED_BYTES_MAX: usize = 64 << 20;
@@ -66,22 +66,22 @@ const FETCH_BYTES_MIN: usize = 64 << 10;
 /// Next offset to read of each partition.
 pub(crate) type Cursor = BTreeMap<PartitionId, Offset>;
 
-/// What one partition gave.
+/// The result from one partition.
 #[derive(Default)]
 struct Part {
     found: Vec<Found>,
     bytes: usize,
-    /// Bytes that compressed batches became.
+    /// Bytes after decompression.
     unpacked: usize,
     /// Batches that could not be opened.
     damaged: u64,
-    /// Behind everything that was looked at.
+    /// The offset after the last examined record.
     next: Offset,
     /// Records between the cursor and the first that is still there.
     gone: u64,
 }
 
-/// What is read, and how.
+/// The state of a read.
 pub(crate) struct Reading {
     visitor: Rc<Visitor>,
     cores: Rc<Cores>,
@@ -95,13 +95,13 @@ pub(crate) struct Reading {
     turn: usize,
 }
 
-/// Some records, and where to go on.
+/// A page of records and the next cursor.
 pub(crate) struct Page {
     pub(crate) records: Vec<String>,
     pub(super) next: String,
     gone: u64,
     damaged: u64,
-    /// As an event, made for the first who wants one.
+    /// The page as a server-sent event, built on first use.
     event: OnceCell<Bytes>,
 }
 
@@ -128,14 +128,14 @@ pub(crate) async fn read(ask: Ask) -> Result<Answer, Problem> {
 }
 
 impl Page {
-    /// Whether there is nothing to tell.
+    /// Whether there is nothing to send.
     pub(crate) const fn is_empty(&self) -> bool {
         self.records.is_empty() && self.gone == 0 && self.damaged == 0
     }
 
     /// As a server-sent event.
     pub(super) fn event(&self) -> Bytes {
-        // Without data it is no event, but a browser keeps the place.
+        // Without data no event fires, but a browser still stores the id.
         let make = || match self.is_empty() {
             true => Bytes::from(format!("id: {}\n\n", self.next)),
             false => Bytes::from(format!("id: {}\ndata: {}\n\n", self.next, self.json())),
@@ -160,7 +160,7 @@ impl Page {
         )
     }
 
-    /// Its length as text, about.
+    /// Its approximate length as text.
     pub(super) fn bytes(&self) -> usize {
         self.records.iter().map(String::len).sum()
     }
@@ -204,7 +204,7 @@ impl Reading {
         Ok(page)
     }
 
-    /// The same for whoever follows: others at the same place get the same.
+    /// The next page for a tailing reader, shared with others at the same position.
     pub(crate) async fn next_shared(&mut self, desk: &Desk) -> Result<Rc<Page>, Problem> {
         // A shared page never passes the guard under this reader's name.
         self.visitor
@@ -220,17 +220,17 @@ impl Reading {
         Ok(page)
     }
 
-    /// At most so many records from now on.
+    /// Limits the number of records per page.
     pub(crate) fn bound(&mut self, max: usize) {
         self.max = max.clamp(1, RECORDS_MAX);
     }
 
-    /// Waits until there are some, at most so long.
+    /// Waits for records, with a timeout.
     pub(super) async fn wait(&self, wait: Duration) -> Result<(), Problem> {
         wait_for_any(&self.cores, &self.topic, &self.cursor, wait).await
     }
 
-    /// The same with all others who follow from the same place.
+    /// Waits together with other readers at the same position.
     pub(crate) async fn wait_shared(&self, desk: &Desk, wait: Duration) {
         let place = (self.topic.id.to_string(), write(&self.cursor));
         // The wait belongs to no single reader, and no record comes out of it.
@@ -239,7 +239,7 @@ impl Reading {
             .unwrap_or_else(|_| Rc::clone(&self.cores));
         let (topic, cursor) = (self.topic.clone(), self.cursor.clone());
         let first = || async move {
-            // What is wrong is met by whoever reads next, but not at once, and again and again.
+            // The next read reports the error. Pause, so that it does not repeat in a tight loop.
             if wait_for_any(&cores, &topic, &cursor, WAIT_MAX)
                 .await
                 .is_err()
@@ -272,7 +272,8 @@ impl Reading {
                 let place = (&self.topic, *partition, from);
                 match fetch(&self.cores, place, (share, None)).await? {
                     Ok(fetched) => break fetched,
-                    // Retention went past the reader: he goes on with what is there, and is told.
+                    // Retention has passed the reader. It resumes at the log start and is told of
+                    // the gap.
                     Err(ReadError::OutOfRange { log_start, .. }) if from < log_start => {
                         gone += log_start.get() - from.get();
                         from = log_start;
@@ -303,13 +304,13 @@ fn wait(ask: &Ask) -> Result<Duration, Problem> {
     Ok(wait.min(WAIT_MAX))
 }
 
-/// Where a reader went on, or wants to.
+/// The cursor or start position of a request.
 fn place(ask: &Ask) -> Option<&str> {
     let went_on = Some(ask.last_event.as_str()).filter(|place| !place.is_empty());
     went_on.or(ask.query.get("cursor"))
 }
 
-/// Where the reader is.
+/// Resolves the reader's start offsets.
 async fn begin(ask: &Ask, cores: &Cores, topic: &TopicView) -> Result<Cursor, Problem> {
     if let Some(text) = place(ask) {
         return parse(text);
@@ -343,7 +344,7 @@ pub(super) fn chosen(ask: &Ask, topic: &TopicView) -> Result<Vec<PartitionId>, P
     chosen.collect()
 }
 
-/// Behind a cursor: its reader wants these partitions and no others.
+/// A cursor suffix that restricts the reader to the listed partitions.
 const PART: char = '!';
 
 fn is_part(cursor: &str) -> bool {
@@ -399,7 +400,7 @@ pub(crate) async fn fetch(
     }
 }
 
-/// Whether the records are few and lie open.
+/// Whether the records are few and uncompressed.
 fn is_light(fetched: &Fetched) -> bool {
     let mut batches = fetched.records.iter().flat_map(|chunk| Batches::new(chunk));
     let is_open = |info: &BatchInfo| info.compression == Compression::None;
@@ -407,7 +408,7 @@ fn is_light(fetched: &Fetched) -> bool {
         && batches.all(|batch| batch.is_ok_and(|(info, _)| is_open(&info)))
 }
 
-/// Takes at most `max` records of a fetched answer, and of their bytes not many more than an answer may have.
+/// Decodes at most `max` fetched records, and roughly one response's worth of bytes.
 fn open(
     (partition, from): (PartitionId, Offset),
     fetched: &Fetched,
@@ -435,7 +436,7 @@ fn open(
         match taken {
             Ok(true) => {}
             Ok(false) => break,
-            // The reader is told, and goes on behind it. It may have cost as much as a batch can.
+            // Report the batch and skip it. It may have cost as much as the largest batch.
             Err(_) => {
                 part.damaged += 1;
                 part.unpacked = UNPACKED_BYTES_MAX;
@@ -481,7 +482,7 @@ impl Part {
     }
 }
 
-/// Waits until a partition has something, at most so long.
+/// Waits until any partition has records, with a timeout.
 async fn wait_for_any(
     cores: &Rc<Cores>,
     topic: &TopicView,
@@ -492,13 +493,14 @@ async fn wait_for_any(
         sleep(wait.min(LOOK_PAUSE)).await;
         return Ok(());
     }
-    // Whoever still waits when this ends is called back.
+    // Fetches still parked at the end are cancelled.
     let mut waiting = JoinSet::new();
     for (partition, offset) in cursor {
         let (cores, topic) = (Rc::clone(cores), topic.clone());
         let (partition, offset) = (*partition, *offset);
         waiting.spawn_local(async move {
-            // What is there is read again when it is this reader's turn: thousands may wait for one record.
+            // Discard the data and reread it under a permit: thousands of readers may wait for one
+            // record.
             let fetched = fetch(&cores, (&topic, partition, offset), (1, Some(wait))).await?;
             Ok::<_, Problem>(fetched.is_ok_and(|fetched| fetched.bytes == 0))
         });
@@ -513,7 +515,7 @@ async fn wait_for_any(
     Ok(())
 }
 
-/// Takes a page of what was gathered, and moves the cursor behind it.
+/// Cuts a page from the gathered records and advances the cursor.
 fn take(cursor: &mut Cursor, parts: BTreeMap<PartitionId, Part>, max: usize) -> Page {
     let gone = parts.values().map(|part| part.gone).sum();
     let damaged = parts.values().map(|part| part.damaged).sum();
@@ -523,7 +525,7 @@ fn take(cursor: &mut Cursor, parts: BTreeMap<PartitionId, Part>, max: usize) -> 
         found.extend(part.found);
     }
     found.sort_by_key(|one| (one.time, one.partition, one.offset));
-    // Within a partition times may fall, but nobody wants its records out of order.
+    // Timestamps may decrease within a partition, but its records must stay in offset order.
     let mut shown = in_order(found);
     for left in shown.iter().skip(max) {
         let next = cursor.entry(left.partition).or_insert(left.offset);
@@ -539,7 +541,7 @@ fn take(cursor: &mut Cursor, parts: BTreeMap<PartitionId, Part>, max: usize) -> 
     }
 }
 
-/// Puts the records of each partition into the order of their offsets, in the places that they have together.
+/// Sorts each partition's records by offset, within the slots that they occupy.
 fn in_order(found: Vec<Found>) -> Vec<Found> {
     let turns: Vec<PartitionId> = found.iter().map(|one| one.partition).collect();
     let mut queues = BTreeMap::<PartitionId, Vec<Found>>::new();

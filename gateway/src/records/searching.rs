@@ -1,8 +1,9 @@
 //! `GET /v1/topics/{topic}/search`.
 //!
-//! Owns: walking through a part of a topic for records that a filter takes, saying how far it is.
-//! Never: reads faster than it may; looks into records on the thread that answers.
-//! Invariants: whoever leaves ends his search; an answer says how it ended and where one goes on.
+//! Owns: scanning a range of a topic with a filter, and reporting progress.
+//! Never: exceeds its rate limit; decodes records on the HTTP thread.
+//! Invariants: a search ends when its client leaves; the response says why it ended and where to
+//! resume.
 //! Source: docs/design/gateway.md#records; ADR-0016.
 
 use std::rc::Rc;
@@ -48,13 +49,13 @@ pub(crate) const PARAMETERS: &[&str] = &[
     "max",
 ];
 
-/// Found records after which a search ends if nobody says how many.
+/// The default number of matches after which a search ends.
 const FOUND: usize = 100;
-/// How often whoever follows a search hears of it.
+/// The interval of progress events.
 const PAUSE: Duration = Duration::from_millis(250);
 /// How long a search may take if its answer comes in one piece.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Where a search begins if nobody says.
+/// The default start position.
 const FROM: Duration = Duration::from_secs(900);
 
 /// A search under way.
@@ -73,7 +74,7 @@ struct Search {
     of_bytes: u64,
 }
 
-/// What was looked at.
+/// Scan statistics.
 #[derive(Clone, Copy, Debug, Default)]
 struct Seen {
     records: u64,
@@ -101,10 +102,10 @@ impl End {
     }
 }
 
-/// Looks for records that a filter takes.
+/// Looks for records that a filter matches.
 ///
 /// # Errors
-/// A parameter is wrong, or too many search already.
+/// A parameter is wrong, or too many searches are running.
 pub(crate) async fn search(ask: Ask) -> Result<Answer, Problem> {
     let mut search = Search::begin(&ask).await?;
     let desk = Rc::clone(&ask.desk);
@@ -186,7 +187,7 @@ impl Search {
         })
     }
 
-    /// Goes on until the end, or for so long; tells `listener` meanwhile.
+    /// Runs until the end or the timeout, and reports progress to `listener`.
     async fn run(
         &mut self,
         deadline: Instant,
@@ -254,7 +255,7 @@ impl Search {
         Ok(())
     }
 
-    /// Waits as long as it takes to have read no faster than it may.
+    /// Sleeps to respect the rate limit.
     async fn rest(&self, now: Instant) {
         if self.rate == 0 {
             return;
@@ -266,7 +267,7 @@ impl Search {
         }
     }
 
-    /// What was found since the last time, and how far it is.
+    /// Reports new matches and the progress.
     fn tell(&mut self, end: Option<End>) -> String {
         let mut found = std::mem::take(&mut self.found);
         found.sort_by_key(|one| one.time);
@@ -290,7 +291,7 @@ impl Search {
             "ended": end.map(End::name),
             "next": end.filter(|end| *end != End::Complete).map(|_| reading::write(&cursor)),
         });
-        // Records are text already: taken apart and written again their numbers could change.
+        // The records are already JSON text. Reparsing them could change their numbers.
         let state = state.to_string();
         format!(
             r#"{{"records":[{}],{}"#,
@@ -300,7 +301,7 @@ impl Search {
     }
 }
 
-/// From where to where each partition is searched.
+/// The offset range to search in each partition.
 async fn ranges(
     ask: &Ask,
     cores: &Cores,
@@ -332,14 +333,14 @@ async fn ranges(
     Ok(ranges)
 }
 
-/// What one piece gave.
+/// The result of scanning one piece.
 struct Looked {
     found: Vec<Found>,
     next: Offset,
     seen: Seen,
 }
 
-/// Opens the batches of a piece. A damaged one is counted and passed.
+/// Opens the batches of a piece. A damaged one is counted and skipped.
 fn look(
     (partition, from, to): (PartitionId, Offset, Offset),
     fetched: &Fetched,

@@ -1,8 +1,9 @@
 //! Keys and values as JSON: text, JSON, or bytes.
 //!
 //! Owns: both directions.
-//! Never: changes a byte: JSON stays the text that it is, what is no text travels as base64, what is too long does not travel.
-//! Invariants: reading gives the bytes that were written; what is shown has no line breaks.
+//! Never: changes a byte: JSON keeps its text, binary data becomes base64, and oversized values are
+//! omitted.
+//! Invariants: reading gives the bytes that were written; the output has no line breaks.
 //! Source: docs/design/gateway.md#records; the forms are those of Confluent's REST API v3.
 
 use api::Problem;
@@ -14,7 +15,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-/// A value that says what it is.
+/// A value with an explicit type.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Typed<'a> {
@@ -38,7 +39,7 @@ struct InText {
 pub(super) enum Form {
     /// As part of the answer.
     Data,
-    /// As text in it: who reads numbers as floating point keeps every digit.
+    /// As a string, so that parsers with floating-point numbers lose no digits.
     Text,
 }
 
@@ -50,7 +51,7 @@ pub(super) fn show(bytes: Option<&[u8]>, form: Form) -> String {
     if bytes.len() > VALUE_BYTES_MAX {
         return format!(r#"{{"type":"cut","bytes":{}}}"#, bytes.len());
     }
-    // Text has no zeros, and six letters for each would be much.
+    // Text contains no NUL bytes, and escaping each would take six characters.
     let text = std::str::from_utf8(bytes).ok();
     let Some(text) = text.filter(|text| !text.contains('\0')) else {
         let data = STANDARD.encode(bytes);
@@ -69,7 +70,7 @@ pub(super) fn show(bytes: Option<&[u8]>, form: Form) -> String {
 /// Data as bytes. A bare text is text, anything else that is bare is JSON.
 ///
 /// # Errors
-/// A type that there is not, or no base64.
+/// The type is unknown, or the base64 is invalid.
 pub(super) fn bytes(value: &RawValue) -> Result<Option<Vec<u8>>, Problem> {
     let text = value.get();
     if text == "null" {

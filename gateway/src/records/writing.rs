@@ -69,7 +69,7 @@ fn bounded<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<One>, D::Error> {
     from.deserialize_seq(Bounded)
 }
 
-/// A record as it is read, of which most may be left out.
+/// A record in a request. Most fields are optional.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct One {
@@ -161,7 +161,8 @@ const LINES_MAX: usize = 1_000;
 /// Writes a record per line, as long as the body lasts; each answer line has the results of some lines.
 ///
 /// # Errors
-/// The topic does not exist, or a parameter is wrong. What goes wrong later is told in the answer, which ends with it.
+/// The topic does not exist, or a parameter is wrong. A later error ends the response stream with
+/// that error.
 pub(crate) async fn write_lines(ask: Ask, body: Incoming) -> Result<Answer, Problem> {
     let cores = ask.visitor.cores()?;
     let topic = topic(&ask, &cores).await?;

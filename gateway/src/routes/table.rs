@@ -27,7 +27,7 @@ type Answering = Pin<Box<dyn Future<Output = Result<Answer, Problem>>>>;
 /// How a path is answered.
 #[derive(Clone, Copy)]
 pub(super) enum Handler {
-    /// From what the gateway has.
+    /// From the gateway's own state.
     Now(fn(&Ask) -> Result<Answer, Problem>),
     /// By asking the cores.
     Later(fn(Ask) -> Answering),

@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::ROUTES;
 use crate::{health, openapi};
 
-/// What only the console needs is not for scripts.
+/// Paths for the console only, which are not part of the public API.
 const OWN: [&str; 2] = ["/openapi.json", "/errors/{}"];
 
 fn page() -> String {

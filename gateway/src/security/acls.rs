@@ -119,7 +119,7 @@ pub(crate) async fn delete(ask: Ask) -> Result<Answer, Problem> {
     remove(&ask, Entry::read(&ask)?.into()).await
 }
 
-/// `GET /v1/acls/why`: whether a user has a right, and what decides that.
+/// `GET /v1/acls/why`: whether a user has a right, and the deciding rule.
 ///
 /// # Errors
 /// A parameter is missing or wrong.

@@ -1,8 +1,9 @@
-//! Records for a client that says how many it takes.
+//! Subscriptions with credit-based flow control.
 //!
 //! Owns: credit, the loop of one subscription.
-//! Never: reads ahead of what was granted.
-//! Invariants: `next` of each message is the cursor behind it, so that a client goes on elsewhere without a gap.
+//! Never: reads beyond the granted credit.
+//! Invariants: `next` of each message is the cursor after it, so that a client can resume elsewhere
+//! without a gap.
 //! Source: docs/design/gateway.md#records.
 
 use std::cell::Cell;
@@ -21,7 +22,7 @@ use crate::{routes, untaken};
 /// How long one wait lasts.
 const WAIT: Duration = Duration::from_secs(30);
 
-/// What a client granted.
+/// A subscription and its credit.
 #[derive(Default)]
 pub(super) struct Subscription {
     credit: Cell<u64>,
@@ -82,7 +83,7 @@ impl Talk {
                 return Ok(());
             };
             let page = reading.next_shared(&self.desk).await?;
-            // Even without records a client wants to know where it is: its connection may break before the first.
+            // Send the cursor even without records: the connection may break before the first one.
             if !page.is_empty() || !is_placed {
                 is_placed = true;
                 subscription.spend(page.records.len());

@@ -1,7 +1,7 @@
 //! Removing records of a topic before retention does.
 //!
-//! Owns: what it would remove, the time in which it can be called off.
-//! Never: removes what comes after the request: `end` is the end as it was then.
+//! Owns: the preview, and the period in which a purge can be cancelled.
+//! Never: removes records written after the request: `end` is the end as it was then.
 //! Invariants: a broker that stops meanwhile removes nothing.
 //! Source: docs/design/gateway.md#http.
 
@@ -33,12 +33,12 @@ use crate::places;
 /// A longer wait would be a schedule, which outlives no restart.
 const WAIT_MAX: Duration = Duration::from_secs(24 * 3_600);
 
-/// Up to where: a place that holds for every partition, or offsets by partition.
+/// The limit: one position for all partitions, or offsets by partition.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum Before {
     Place(String),
-    /// Partitions are text: names of JSON always are.
+    /// Partitions are strings, because JSON keys always are.
     Offsets(BTreeMap<String, Whole>),
 }
 
@@ -52,7 +52,7 @@ struct Purge {
 /// `POST /v1/topics/{topic}/purge`.
 ///
 /// # Errors
-/// There is no such topic, partition or place.
+/// There is no such topic, partition or position.
 pub(crate) async fn purge(ask: Ask) -> Result<Answer, Problem> {
     let topic = find(&ask.visitor, ask.name(0))?;
     let wanted: Purge = ask.body_as()?;

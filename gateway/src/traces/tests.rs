@@ -1,6 +1,6 @@
 //! Traces.
 //!
-//! Owns: how spans hang together.
+//! Owns: the relations between spans.
 //! Never: part of the product.
 //! Invariants: none.
 //! Source: OTLP 1.5.

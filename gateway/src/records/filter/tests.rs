@@ -1,6 +1,6 @@
 //! Conditions as people type them.
 //!
-//! Owns: which records they take.
+//! Owns: which records they match.
 //! Never: part of the product.
 //! Invariants: none.
 //! Source: docs/design/gateway.md#records.

@@ -1,6 +1,6 @@
 //! Readers that wait together.
 //!
-//! Owns: who waits, and when it ends.
+//! Owns: the lifetime of shared waits.
 //! Never: part of the product.
 //! Invariants: none.
 //! Source: docs/design/gateway.md#records.

@@ -1,6 +1,6 @@
 //! Orders and cursors.
 //!
-//! Owns: what one answer holds and where the next begins.
+//! Owns: page contents and cursors.
 //! Never: part of the product.
 //! Invariants: none.
 //! Source: docs/design/gateway.md#records.
