@@ -1,7 +1,8 @@
-//! The wire format of messages, behind one door.
+//! The wire format of messages.
 //!
-//! Owns: which codec serves which API: `kafka-wire` for all but Produce and Fetch, which are hand-written
-//! here so that records are neither copied nor re-framed; what `kafka-wire` refuses and Kafka reads.
+//! Owns: which codec serves which API: `kafka-wire` for all but Produce and Fetch, which are
+//! hand-written here so that records are neither copied nor re-framed; input that `kafka-wire`
+//! refuses but Kafka accepts.
 //! Never: decides what a message means; handlers do.
 //! Invariants: decoding is bounded by [`limits`](crate::limits); bytes after a body are tolerated, as Kafka does.
 //! Source: docs/design/kafka.md#codec, ADR-0008.
@@ -36,7 +37,7 @@ use crate::versions::Api;
 /// Bytes of a text in which every byte was replaced.
 const REPLACED_BYTES_MAX: usize = 3 * TEXT_BYTES_MAX;
 
-/// One thing per element of a request. Most requests have one element, which needs no memory of its own.
+/// One item per element of a request. The usual single element needs no allocation.
 pub(crate) type Few<T> = SmallVec<[T; 1]>;
 
 /// Builds a generated message from some of its fields; the rest keep Kafka's defaults.
@@ -53,7 +54,7 @@ macro_rules! build {
 }
 pub(crate) use build;
 
-/// Why hand-read bytes are not what they should be. Small, so that what is read comes back in registers.
+/// An error of the hand-written decoders. It is small, so that results return in registers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum WireError {
     /// A field reaches past the end.
@@ -96,7 +97,7 @@ pub(crate) enum ResponseError {
     },
 }
 
-/// What a response header needs.
+/// The fields of a response header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ResponseHeader {
     /// Echoed from the request.
@@ -152,7 +153,7 @@ pub(crate) fn decode<T: KafkaRequest>(
         Ok(request) => return Ok(request),
         Err(refused) => refused,
     };
-    // The generated codec is stricter than Kafka: with text above all, which is no UTF-8 from some clients.
+    // The generated codec is stricter than Kafka, mainly about strings that are not UTF-8.
     match tolerant::rewritten(&body, api, version) {
         Ok(body) => decode_strictly(body.into(), version, REPLACED_BYTES_MAX),
         Err(_) => Err(refused),
@@ -199,8 +200,8 @@ pub(crate) fn encode<T: KafkaResponse + KafkaMessage>(
     version: i16,
 ) -> Result<Bytes, ResponseError> {
     let version = ApiVersion::new(version);
-    // `encoded_len` and `encode_into` do the same, but are compiled in `kafka-wire`, which is not optimised. This is
-    // compiled here, and only for what is served.
+    // `encoded_len` and `encode_into` do the same, but are compiled in `kafka-wire`, which is not
+    // optimised. This is compiled here, and only for the served APIs.
     let mut sizing = Encoder::sizing();
     body.encode(&mut sizing, version)?;
     let mut out = BytesMut::with_capacity(sizing.len().saturating_add(9));

@@ -1,7 +1,7 @@
-//! What the operator may set about this protocol, and who this broker is.
+//! Protocol settings and the identity of this broker.
 //!
 //! Owns: [`KafkaConfig`].
-//! Never: holds what the broker decides while it runs (defaults of topics, groups).
+//! Never: holds dynamic settings (defaults of topics, groups).
 //! Invariants: every value is at most its ceiling in `model::limits`.
 //! Source: docs/design/kafka.md#configs.
 
@@ -23,12 +23,12 @@ pub struct KafkaConfig {
     pub requests_max: usize,
     /// Where the records are, as `DescribeLogDirs` names it.
     pub log_dir: String,
-    /// Id of the cluster, for clients that mean another one.
+    /// Id of the cluster, to detect misrouted clients.
     pub cluster_id: String,
-    /// Number of this broker, for clients that mean another one.
+    /// Number of this broker, to detect misrouted clients.
     pub broker: BrokerId,
-    /// How many subscriptions to the metrics of clients there are. Without one, clients are not told that they could send
-    /// any: some say a line about it on the terminal of their user.
+    /// The number of client metrics subscriptions. Without one, telemetry is not advertised,
+    /// because some clients print a line about it.
     pub subscriptions: Arc<Gauge>,
     /// Host and port that clients of this listener are told for this broker; those in the metadata if `None`.
     pub advertised: Option<(String, u16)>,
@@ -60,7 +60,7 @@ impl KafkaConfig {
         endpoint
     }
 
-    /// Checks what the rest of the crate relies on.
+    /// Checks the conditions that the rest of the crate relies on.
     ///
     /// # Panics
     /// If a value is zero or above its ceiling: the operator's settings were validated before.

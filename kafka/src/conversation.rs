@@ -1,6 +1,6 @@
 //! A client and a broker for tests: encodes requests, plays the shards, decodes responses.
 //!
-//! Owns: one session under test, what it asked for and what it sent.
+//! Owns: one session under test, its commands and its output.
 //! Never: compiled into the product.
 //! Invariants: responses are decoded by `kafka-wire` to their last byte, and by `kafka-protocol` where it
 //! knows the version.
@@ -61,7 +61,7 @@ impl Conversation {
         Self::speaking(config, context())
     }
 
-    /// One whose requests are charged.
+    /// A connection whose requests are charged.
     pub(crate) fn charged_by(till: Rc<dyn Till>) -> Self {
         let context = ConnectionContext {
             till: Some(till),
@@ -94,7 +94,7 @@ impl Conversation {
         }
     }
 
-    /// What the session counts.
+    /// The session's metrics.
     pub(crate) fn meters(&self) -> &DoorMeters {
         &self.meters
     }
@@ -123,7 +123,7 @@ impl Conversation {
             .handle_bytes(self.now, received, &mut self.sink)
     }
 
-    /// What the session asked for since the last call.
+    /// The session's commands since the last call.
     pub(crate) fn commands(&mut self) -> Vec<(Ticket, Command)> {
         std::iter::from_fn(|| self.sink.pop()).collect()
     }
@@ -159,12 +159,12 @@ impl Conversation {
         self.session.handle_close(self.now, &mut self.sink);
     }
 
-    /// Lets the session hand over what it wants to send; [`Self::transmit`] takes it.
+    /// Lets the session hand over its output; [`Self::transmit`] takes it.
     pub(crate) fn poll(&mut self) -> TransmitStatus {
         self.session.poll_transmit(&mut self.out, 1 << 20)
     }
 
-    /// Takes what the session wants to send.
+    /// Takes the session's output.
     pub(crate) fn transmit(&mut self) -> TransmitStatus {
         loop {
             let status = self.poll();

@@ -1,6 +1,6 @@
 //! Errors of the alphabet as codes of the wire.
 //!
-//! Owns: the one mapping of every `api` error, and what old versions get instead.
+//! Owns: the one mapping of every `api` error, and the substitutes for old versions.
 //! Never: answers an expected situation with `UNKNOWN_SERVER_ERROR` (docs/design/kafka.md#errors).
 //! Invariants: exhaustive: a new error does not compile until it has a code.
 //! Source: docs/design/kafka.md#validation, docs/design/kafka.md#requests, docs/design/kafka.md#errors.
@@ -151,7 +151,7 @@ pub(crate) const fn denied(denied: Denied) -> Code {
     }
 }
 
-/// Of a transaction, as its coordinator answers.
+/// The code that a coordinator returns for a transaction error.
 pub(crate) const fn transaction(error: TransactionError) -> Code {
     match error {
         TransactionError::Denied(right) => denied(right),
@@ -170,7 +170,8 @@ pub(crate) const fn transaction(error: TransactionError) -> Code {
     }
 }
 
-/// Of a batch or an offset that a transaction does not take: its coordinator is not the one who was asked.
+/// The code for a batch or offset that a transaction rejects. The request did not go to its
+/// coordinator.
 const fn not_in_transaction(error: TransactionError, elsewhere: Code) -> Code {
     match error {
         TransactionError::Loading
@@ -181,7 +182,7 @@ const fn not_in_transaction(error: TransactionError, elsewhere: Code) -> Code {
     }
 }
 
-/// Of a partition that could not be reached for reading.
+/// The code for a partition that could not be reached for reading.
 fn partition_read(error: &PartitionError) -> Code {
     if matches!(error, PartitionError::Busy) {
         // Retriable in every reader; producers have another code for it.
@@ -204,10 +205,10 @@ fn partition(error: &PartitionError) -> Code {
     }
 }
 
-/// Of a produced batch that is not acceptable.
+/// The code for a produced batch that is not acceptable.
 pub(crate) fn batch(error: &BatchError) -> Code {
     match error {
-        // Kafka takes a cut batch for none at all, and knows the formats 0 and 1.
+        // Kafka treats a truncated batch as missing, and recognizes formats 0 and 1.
         BatchError::Truncated { .. }
         | BatchError::BadMagic(0 | 1)
         | BatchError::BadCompression(_)
@@ -243,7 +244,7 @@ pub(crate) fn append(error: &AppendError) -> Code {
     }
 }
 
-/// Of a fetch, an offset lookup or an epoch lookup.
+/// The code for a fetch, an offset lookup or an epoch lookup.
 pub(crate) fn read(error: &ReadError) -> Code {
     match error {
         ReadError::Partition(error) => partition_read(error),

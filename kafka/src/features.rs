@@ -1,7 +1,7 @@
 //! Features that clients and tools are told of, with their levels.
 //!
 //! Owns: [`FEATURES`], the source of `ApiVersions` and `UpdateFeatures`.
-//! Never: lists a feature whose behaviour is not complete: clients go by it.
+//! Never: lists a feature whose behaviour is not complete: clients rely on it.
 //! Invariants: each has one level, which is always on, so that nothing can be raised or lowered.
 //! Source: KIP-584, KIP-890.
 
@@ -10,7 +10,7 @@
 pub(crate) struct Feature {
     /// Its name in Kafka.
     pub(crate) name: &'static str,
-    /// What is supported and on.
+    /// The supported and enabled level.
     pub(crate) level: i16,
 }
 
@@ -26,7 +26,8 @@ pub(crate) const FEATURES: &[Feature] = &[
         name: "streams.version",
         level: 1,
     },
-    // Partitions get in with their first record, and each transaction has an epoch.  spec: KIP-890
+    // Partitions are added with their first record, and each transaction has an epoch.  spec:
+    // KIP-890
     Feature {
         name: "transaction.version",
         level: 2,

@@ -1,4 +1,4 @@
-//! Where a request begins and ends, and what its header says.
+//! Request framing and headers.
 //!
 //! Owns: the length prefix, the request header, recognition of other protocols on this port.
 //! Never: looks at a body.
@@ -20,7 +20,7 @@ use crate::versions::{self, Api, ApiKey};
 
 /// Bytes of the length prefix.
 pub(crate) const PREFIX_BYTES: usize = 4;
-/// Prefix, API key and version: what decides how long a frame may be.
+/// Prefix, API key and version: the bytes that determine a frame's size limit.
 const DECIDING_BYTES: usize = 8;
 /// API key, version, correlation id: no header is shorter.
 const HEADER_BYTES_MIN: usize = 8;
@@ -30,7 +30,7 @@ const HEADER_BYTES_MIN: usize = 8;
 pub(crate) struct Request {
     /// The bytes, length prefix included.
     pub(crate) frame: BytesMut,
-    /// What its header says.
+    /// Its header.
     pub(crate) header: Header,
 }
 
@@ -48,12 +48,12 @@ pub(crate) struct Header {
     pub(crate) body: usize,
 }
 
-/// What a whole frame turned out to be.
+/// The result of parsing a frame.
 #[derive(Debug)]
 pub(crate) enum Parsed {
     /// The header of a request that is served.
     Request(Header),
-    /// `ApiVersions` of a version that is not: answered with version 0.  spec: KIP-511
+    /// `ApiVersions` of a version that is not served: answered with version 0.  spec: KIP-511
     UnknownApiVersions {
         /// To be echoed.
         correlation: i32,
@@ -131,7 +131,7 @@ const VERBS: [&[u8]; 9] = [
     b"GET ", b"POST", b"HEAD", b"PUT ", b"DELE", b"OPTI", b"PATC", b"CONN", b"PRI ",
 ];
 
-/// What a browser or curl is told here: they show it, where a closed connection is a riddle.
+/// The response for a browser or curl, which explains more than a closed connection.
 const HTTP_ANSWER: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
     This port speaks Kafka's protocol. HTTP is answered at http-listen, by default http://127.0.0.1:9494/\n";
 
@@ -158,7 +158,7 @@ fn stranger(received: &[u8]) -> Option<SessionError> {
 /// Reads the header of a whole frame.
 ///
 /// # Errors
-/// The header is malformed, or asks for what is not served.
+/// The header is malformed, or names an unsupported API or version.
 pub(crate) fn parse(frame: &[u8]) -> Result<Parsed, SessionError> {
     let mut reader = Reader::new(frame, PREFIX_BYTES);
     let (key, version, correlation) = fixed(&mut reader).map_err(malformed)?;

@@ -1,6 +1,6 @@
 //! From one request to its commands, and from their replies to one response.
 //!
-//! Owns: [`Call`] (what a handler may touch), [`Gather`] (a request that waits for replies), and the two
+//! Owns: [`Call`] (a handler's context), [`Gather`] (a request that waits for replies), and the two
 //! shapes nearly every API has: one command, or one per element.
 //! Never: knows what an API means.
 //! Invariants: a ticket names one command of one request; a request is answered once.
@@ -54,7 +54,7 @@ pub(crate) fn at_index<T>(places: &mut [T], index: u32) -> Option<&mut T> {
     places.get_mut(usize::try_from(index).ok()?)
 }
 
-/// What never changes while a request is answered.
+/// The fixed attributes of a request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Exchange {
     /// Which request of the connection.
@@ -77,26 +77,26 @@ impl Exchange {
     }
 }
 
-/// What a connection keeps from one request to the next, so that most need no memory for it.
+/// Per-connection state that is reused across requests, so that most need no allocation.
 #[derive(Debug, Default)]
 pub(crate) struct Kept {
     /// Names of topics.
     pub(crate) names: Names,
-    /// What its reader was told.
+    /// Its fetch session.
     pub(crate) sessions: Sessions,
-    /// What it said of itself, and when it sent its metrics.
+    /// Its software and telemetry state.
     pub(crate) telemetry: Telemetry,
-    /// Whether its compressed batches are what their headers say.
+    /// Whether the headers of its compressed batches are trusted.
     pub(crate) trust: Trust,
-    /// What it has another thread do.
+    /// Its jobs for another thread.
     pub(crate) jobs: Jobs,
-    /// What it owes.
+    /// Its quota debt.
     pub(crate) tab: Tab,
-    // Where a response is written; never of more capacity than a short one needed.
+    // The response buffer. It never keeps more capacity than a short response needs.
     scratch: Vec<u8>,
 }
 
-/// What the handler of a request may touch.
+/// The context of a request handler.
 pub(crate) struct Call<'a> {
     /// The request.
     pub(crate) exchange: Exchange,
@@ -108,7 +108,7 @@ pub(crate) struct Call<'a> {
     pub(crate) context: &'a ConnectionContext,
     /// Where commands go.
     pub(crate) sink: &'a mut CommandSink,
-    /// What outlives the request.
+    /// The connection's state.
     pub(crate) kept: &'a mut Kept,
 }
 
@@ -118,7 +118,7 @@ impl Call<'_> {
         self.exchange.version
     }
 
-    /// Asks for something; its reply comes back with `index`.
+    /// Sends a command; its reply comes back with `index`.
     pub(crate) fn send(&mut self, index: u32, command: impl Into<Command>) {
         self.sink
             .push(ticket(self.exchange.seq, index), command.into());
@@ -160,13 +160,13 @@ impl Call<'_> {
         }
     }
 
-    /// A response that the codec refuses: a defect here, which must not take other connections along.
+    /// A response that the codec refuses: a bug here, which must not affect other connections.
     pub(crate) fn unwritable(&self, error: &ResponseError) -> SessionError {
         let Exchange { api, version, .. } = self.exchange;
         SessionError::Closed(format!("{} v{version} response: {error}", api.name))
     }
 
-    /// A reply of another kind than was asked for: a defect behind the door.
+    /// A reply of another kind than was asked for: a bug in the core.
     pub(crate) fn unexpected(&self) -> SessionError {
         SessionError::Closed(format!(
             "{} got a reply of another kind",
@@ -192,9 +192,9 @@ pub(crate) enum Response {
     One(Bytes),
     /// Send these pieces of a frame.
     Many(Vec<Bytes>),
-    /// Say nothing (acks=0).
+    /// Send nothing (acks=0).
     Silent,
-    /// Close in its place.
+    /// Close the connection instead of responding.
     Close(SessionError),
 }
 
@@ -210,17 +210,18 @@ impl Response {
     }
 }
 
-/// What a handler did with a request.
+/// The result of a handler.
 pub(crate) enum Step {
     /// It is answered.
     Done(Response),
     /// It waits for replies.
     Wait(Work),
-    /// It is a long poll or has a large answer, of which one runs at a time: to be begun when its turn comes.
+    /// It is a long poll or has a large response. Only one of these runs at a time, so it is
+    /// queued.
     Poll(Box<dyn Gather>),
 }
 
-/// What collects the answer of a request: in place for the one that comes most often.
+/// Collects the response to a request. The most frequent kind is stored inline.
 pub(crate) enum Work {
     /// Of a produce request.
     Appends(Appends),
@@ -229,7 +230,7 @@ pub(crate) enum Work {
 }
 
 impl Work {
-    /// What it is, whichever it is.
+    /// Either variant as a [`Gather`].
     pub(crate) fn as_gather(&mut self) -> &mut dyn Gather {
         match self {
             Self::Appends(appends) => appends,
@@ -283,7 +284,7 @@ pub(crate) trait Gather {
     }
 }
 
-/// What makes a response of one reply.
+/// Builds a response from one reply.
 type Finish<T> = Box<dyn FnOnce(&mut Call<'_>, T) -> Result<Response, SessionError>>;
 
 struct Single {
@@ -304,7 +305,7 @@ impl Gather for Single {
     }
 }
 
-/// Asks for one thing and answers with what `finish` makes of the reply.
+/// Sends one command and builds the response with `finish`.
 pub(crate) fn ask<F>(call: &mut Call<'_>, command: impl Into<Command>, finish: F) -> Step
 where
     F: FnOnce(&mut Call<'_>, Reply) -> Result<Response, SessionError> + 'static,
@@ -339,8 +340,9 @@ impl Gather for InTurn {
     }
 }
 
-/// Holds back what `start` asks until no other long request of the connection runs and the client takes what it is
-/// sent. For requests of a few bytes with answers of megabytes, of which a client may send many at once.
+/// Delays `start` until no other long request of the connection runs and the client reads its
+/// responses. For requests of a few bytes with answers of megabytes, of which a client may send
+/// many at once.
 ///
 /// # Errors
 /// Those of `start`.
@@ -365,7 +367,7 @@ pub(crate) fn in_turn(
     })
 }
 
-/// An element that is refused here, without asking anybody.
+/// An element that is refused here, without a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
     /// Why, for the client.

@@ -199,7 +199,7 @@ pub(crate) struct PartitionAnswer {
     pub(crate) records: Records,
 }
 
-/// What a response says besides its partitions.
+/// The top-level fields of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ResponseHead {
     /// The response header.
@@ -210,7 +210,8 @@ pub(crate) struct ResponseHead {
     pub(crate) code: i16,
     /// The reader's session; 0 for none.
     pub(crate) session_id: i32,
-    /// The reader wants committed records only: the list of aborted transactions is then not null, nor with an error.
+    /// The consumer reads committed records. The list of aborted transactions is then never null,
+    /// even with an error.
     pub(crate) is_committed: bool,
 }
 
@@ -272,7 +273,7 @@ fn write_body(
     writer.end_struct();
 }
 
-// Up to and with the length of the records, which follow from elsewhere.
+// Writes up to and including the records' length. The records follow as separate chunks.
 fn write_answer(writer: &mut Writer<'_>, head: ResponseHead, answer: &PartitionAnswer) {
     writer.i32(answer.index);
     writer.i16(answer.code);

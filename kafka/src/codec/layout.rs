@@ -9,10 +9,10 @@
 use self::Kind::{Blob, Fixed, Flag, List, Maybe, Structs, Text};
 use crate::versions::ApiKey;
 
-/// What a field takes on the wire.
+/// The encoding of a field.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Kind {
-    /// So many bytes.
+    /// A fixed number of bytes.
     Fixed(usize),
     /// One byte: true unless zero.
     Flag,
@@ -24,7 +24,7 @@ pub(super) enum Kind {
     List(&'static Kind),
     /// A list of structures, or null.
     Structs(&'static [Field]),
-    /// A structure or null, said by a byte before it.
+    /// A nullable structure, preceded by a presence byte.
     Maybe(&'static [Field]),
 }
 
@@ -37,7 +37,7 @@ pub(super) struct Field {
 }
 
 impl Field {
-    /// What it is in this version, if it is there.
+    /// Its encoding in this version, if present.
     pub(super) fn kind_in(&self, version: i16) -> Option<Kind> {
         (self.first <= version && version <= self.last).then_some(self.kind)
     }

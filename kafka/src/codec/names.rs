@@ -28,7 +28,7 @@ impl TopicLabel {
     /// Reads a name.
     ///
     /// # Errors
-    /// There is none.
+    /// The topic field is missing.
     pub(crate) fn read_name(reader: &mut Reader<'_>, names: &mut Names) -> Result<Self, WireError> {
         let bytes = reader.text_bytes()?;
         if let Some(known) = names.find(bytes) {

@@ -49,12 +49,13 @@ pub(crate) struct ProduceRequest<'a> {
     pub(crate) acks: i16,
     /// Topics in order.
     pub(crate) topics: Few<TopicSpan>,
-    /// Their partitions in order; their records rise.
+    /// Their partitions in order; their record ranges ascend.
     pub(crate) partitions: Few<PartitionData>,
 }
 
 impl<'a> ProduceRequest<'a> {
-    /// Reads a request body that begins at `body` into an empty request: in place, because of the room its lists have.
+    /// Reads a request body that begins at `body` into an empty request. It works in place, because
+    /// the inline lists are large.
     ///
     /// # Errors
     /// The body is malformed or has too many partitions.
@@ -103,14 +104,14 @@ impl<'a> ProduceRequest<'a> {
 #[derive(Debug)]
 pub(crate) struct Cutter {
     frame: BytesMut,
-    // Where what is left begins, in the frame as it was.
+    // The offset of the remainder in the original frame.
     at: usize,
     // Cuts to come.
     cuts: usize,
 }
 
 impl Cutter {
-    /// Of this frame, which is cut so many times.
+    /// A cutter for this frame and this number of cuts.
     pub(crate) fn new(frame: BytesMut, cuts: usize) -> Self {
         Self { frame, at: 0, cuts }
     }
@@ -128,7 +129,7 @@ impl Cutter {
         if self.cuts > 0 {
             return self.frame.split_to(records.len());
         }
-        // The last have the handle of the frame, and the few bytes behind them.
+        // The last records take over the frame's handle and its few trailing bytes.
         self.frame.truncate(records.len());
         std::mem::take(&mut self.frame)
     }
@@ -149,11 +150,11 @@ pub(crate) struct PartitionAnswer<'a> {
     pub(crate) log_start: i64,
     /// Indexes of the records at fault, as far as they are known; from version 8 on.
     pub(crate) faulty_records: &'a [u32],
-    /// What is wrong, for the user; from version 8 on.
+    /// The error message; from version 8 on.
     pub(crate) message: Option<&'a str>,
 }
 
-/// What a response begins with, and how it is written.
+/// The header and encoding of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ResponseHead {
     /// The response header.
@@ -212,7 +213,7 @@ fn write_answer(writer: &mut Writer<'_>, version: i16, answer: &PartitionAnswer<
         writer.length(answer.faulty_records.len());
         for index in answer.faulty_records {
             writer.i32(i32::try_from(*index).unwrap_or(i32::MAX));
-            // The message of the partition says it for all of them.
+            // The partition's message covers all of them.
             writer.nullable_string(None);
             writer.end_struct();
         }

@@ -1,6 +1,6 @@
 //! Reads primitives from a borrowed frame.
 //!
-//! Owns: [`Reader`], a cursor with both length regimes (16/32-bit and compact).
+//! Owns: [`Reader`], a cursor with both length encodings (16/32-bit and compact).
 //! Never: allocates, copies, indexes without a check.
 //! Invariants: the position never passes the end.
 //! Source: docs/design/kafka.md#codec, KIP-482.
@@ -20,7 +20,7 @@ pub(crate) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Reads `bytes` from position `at` on, in the old regime.
+    /// Reads `bytes` from position `at` on, with fixed-width lengths.
     pub(crate) fn new(bytes: &'a [u8], at: usize) -> Self {
         assert!(at <= bytes.len(), "a reader starts inside its bytes");
         Self {
@@ -98,7 +98,7 @@ impl<'a> Reader<'a> {
     #[inline(always)]
     pub(crate) fn varint(&mut self) -> Result<u32, WireError> {
         match self.bytes.get(self.at) {
-            // Nearly every number there is.
+            // Fast path: almost every value fits one byte.
             Some(byte) if *byte < 0x80 => {
                 self.at += 1;
                 Ok(u32::from(*byte))
@@ -124,7 +124,7 @@ impl<'a> Reader<'a> {
         Err(WireError::BadVarint { at })
     }
 
-    // Both regimes of 32-bit lengths; `None` is null.
+    // Both encodings of 32-bit lengths; `None` is null.
     #[inline(always)]
     fn length(&mut self) -> Result<Option<usize>, WireError> {
         let at = self.place();
@@ -169,7 +169,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Where a byte string with a 16-bit length is, whatever the regime; `None` if it is null.
+    /// Where a byte string with a 16-bit length is, in either encoding; `None` if it is null.
     pub(crate) fn nullable_short_bytes(&mut self) -> Result<Option<Range<usize>>, WireError> {
         match usize::try_from(self.i16()?) {
             Ok(length) => self.range(length).map(Some),
@@ -177,7 +177,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The bytes of a text in the present regime; `None` if it is null.
+    /// The bytes of a text in the current encoding; `None` if it is null.
     #[inline(always)]
     pub(crate) fn nullable_text_bytes(&mut self) -> Result<Option<&'a [u8]>, WireError> {
         let at = self.place();
@@ -196,12 +196,12 @@ impl<'a> Reader<'a> {
             .ok_or(WireError::Truncated { at })
     }
 
-    /// Text in the present regime; `None` if it is null.
+    /// Text in the current encoding; `None` if it is null.
     pub(crate) fn nullable_text(&mut self) -> Result<Option<Cow<'a, str>>, WireError> {
         Ok(self.nullable_text_bytes()?.map(text::read))
     }
 
-    /// The bytes of a text that may not be null, for who knows the text already or does not need it.
+    /// The raw bytes of a non-null string, for callers that need not decode it.
     pub(crate) fn text_bytes(&mut self) -> Result<&'a [u8], WireError> {
         let at = self.place();
         self.nullable_text_bytes()?
@@ -230,7 +230,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Skips the tagged fields that end a struct in the compact regime; nothing in the old one.
+    /// Skips the tagged fields that end a struct in the compact encoding; nothing in the old one.
     #[inline(always)]
     pub(crate) fn end_struct(&mut self) -> Result<(), WireError> {
         if self.is_flexible {

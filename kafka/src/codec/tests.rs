@@ -84,7 +84,7 @@ fn decode_exactly<T: KafkaDecode>(body: Bytes, version: i16) -> T {
     message
 }
 
-// Tagged fields nobody knows, where the version has them.
+// Unknown tagged fields, where the version has them.
 fn tags(version: i16, first_flexible: i16) -> TaggedFields {
     let extra = TaggedField::new(9_000, Bytes::from_static(b"later"));
     TaggedFields::from_sorted(if version >= first_flexible {

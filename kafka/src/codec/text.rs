@@ -1,13 +1,13 @@
-//! Bytes that are read as text, whatever they are.
+//! Lossy decoding of strings.
 //!
-//! Owns: what a client's text says where its bytes are no UTF-8: the same as in Kafka, which reads with Java.
-//! Never: refuses bytes; copies text that is right.
+//! Owns: the replacement of invalid UTF-8, which matches Java's and therefore Kafka's.
+//! Never: refuses bytes; copies valid text.
 //! Invariants: the text is at most three times as long as the bytes.
 //! Source: Unicode 16.0 section 3.9 ("maximal subpart"); OpenJDK `java.lang.String`.
 
 use std::borrow::Cow;
 
-/// The text. What is no UTF-8 becomes U+FFFD, as often as in Java.
+/// Decodes the text. Invalid UTF-8 yields as many U+FFFD as in Java.
 #[inline]
 pub(crate) fn read(bytes: &[u8]) -> Cow<'_, str> {
     match std::str::from_utf8(bytes) {

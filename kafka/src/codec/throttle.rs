@@ -1,4 +1,4 @@
-//! The throttle time of a response that is written already.
+//! Patches the throttle time into an encoded response.
 //!
 //! Owns: where it is in each response.
 //! Never: changes anything else.
@@ -17,7 +17,7 @@ use crate::versions::{Api, ApiKey};
 
 /// Bytes of a throttle time.
 const BYTES: usize = 4;
-/// Bytes that the number of a correlation takes.
+/// Bytes of a correlation id.
 const CORRELATION_BYTES: usize = 4;
 
 /// An API's number, its lowest and its highest version.
@@ -63,7 +63,7 @@ fn place(frame: &[u8], api: &Api, version: i16) -> Option<usize> {
     let header = PREFIX_BYTES + CORRELATION_BYTES;
     let body = header + usize::from(api.has_tagged_response_header(version));
     match api.key {
-        // Behind everything but the number of tagged fields, of which there are none.
+        // The time is last, except for the empty tagged section.
         ApiKey::Produce
         | ApiKey::CreateDelegationToken
         | ApiKey::RenewDelegationToken
@@ -79,7 +79,7 @@ fn place(frame: &[u8], api: &Api, version: i16) -> Option<usize> {
     }
 }
 
-/// Behind an error code and the versions of every API.
+/// The position after an error code and the versions of every API.
 fn behind_versions(frame: &[u8], body: usize, api: &Api, version: i16) -> Option<usize> {
     frame.get(body..)?;
     let reader = Reader::new(frame, body);
@@ -113,7 +113,7 @@ fn first_version(key: ApiKey) -> Option<i16> {
         | ApiKey::DescribeGroups
         | ApiKey::ListGroups
         | ApiKey::DeleteTopics => 1,
-        // What came later has it from its beginning.
+        // Newer APIs have it from their first version.
         _ => 0,
     })
 }

@@ -1,7 +1,7 @@
 //! Bodies that the generated codec refuses and Kafka does not.
 //!
-//! Owns: a second writing of such a body, with the same meaning for Kafka: text that is no UTF-8, flags other than 0 and 1,
-//! negative lengths for null, and tagged fields in any order or number.
+//! Owns: re-encoding such a body, with the same meaning for Kafka: text that is no UTF-8, flags
+//! other than 0 and 1, negative lengths for null, and tagged fields in any order or number.
 //! Never: runs for a body that the generated codec reads at once.
 //! Invariants: the result is at most three times as long as the body; every step of the work takes a byte of it.
 //! Source: the generated readers of Apache Kafka 4.2; KIP-482.
@@ -13,7 +13,7 @@ use super::write::Writer;
 use crate::limits::{ELEMENT_BYTES, EXPANDED_BYTES_MAX};
 use crate::versions::Api;
 
-/// The body as a client would have written it that knows all rules.
+/// Re-encodes the body in strictly valid form.
 ///
 /// # Errors
 /// Kafka does not read it either, or [`WireError::Expands`].

@@ -56,7 +56,7 @@ impl<'a> Writer<'a> {
     #[inline(always)]
     pub(crate) fn varint(&mut self, value: u32) {
         match u8::try_from(value) {
-            // Nearly every number there is.
+            // Fast path: almost every value fits one byte.
             Ok(byte) if byte < 0x80 => self.out.push(byte),
             Ok(_) | Err(_) => self.long_varint(value),
         }
@@ -94,12 +94,13 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Whether the present regime can say how long a text is.
+    /// Whether the current encoding can represent a string's length.
     pub(crate) fn fits(&self, text: &str) -> bool {
         self.is_flexible || i16::try_from(text.len()).is_ok()
     }
 
-    /// Text. What does not fit the old regime's 15-bit length is cut; only messages can be that long.
+    /// Writes a string, truncated to 15 bits of length in the old encoding. Only messages can be
+    /// that long.
     pub(crate) fn string(&mut self, text: &str) {
         if self.is_flexible {
             self.length(text.len());
@@ -120,7 +121,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// No tagged fields, where the regime has them.
+    /// Writes an empty tagged section, if the encoding has one.
     pub(crate) fn end_struct(&mut self) {
         if self.is_flexible {
             self.out.push(0);

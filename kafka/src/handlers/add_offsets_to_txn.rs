@@ -15,7 +15,7 @@ use crate::error_map::{self, Code};
 use crate::frame::Request;
 use crate::gather::{self, Call, Response, Step};
 
-/// First version that names a producer that was replaced as such.
+/// First version with an error code for a fenced producer.
 const FIRST_WITH_FENCED: i16 = 2;
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {

@@ -1,6 +1,6 @@
 //! `AddPartitionsToTxn` (24): partitions of a transaction, named before they are written to.
 //!
-//! Owns: what each partition is told when one of them does not exist.
+//! Owns: each partition's error when one of them does not exist.
 //! Never: keeps a transaction; its coordinator does.
 //! Invariants: all partitions get in, or none.
 //! Source: docs/design/kafka.md#transactions; KIP-98, KIP-360 (2).
@@ -20,7 +20,7 @@ use crate::error_map::{self, Code};
 use crate::frame::Request;
 use crate::gather::{self, Call, Response, Step};
 
-/// First version that names a producer that was replaced as such.
+/// First version with an error code for a fenced producer.
 const FIRST_WITH_FENCED: i16 = 2;
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {

@@ -1,7 +1,7 @@
 //! `AlterClientQuotas` (49).
 //!
 //! Owns: which parts make an entity.
-//! Never: judges names, keys and values of quotas; the metadata does.
+//! Never: validates names, keys and values of quotas; the metadata does.
 //! Invariants: one result per distinct entity, in the order of their first mention.
 //! Source: docs/design/kafka.md#quotas; KIP-546, KIP-612.
 

@@ -83,7 +83,7 @@ fn change(resource: &AlterConfigsResource) -> Result<ConfigChange, Refusal> {
     })
 }
 
-/// What altering answers.
+/// Extracts the results from the reply.
 pub(super) fn take(reply: Reply) -> Option<Vec<Result<(), api::error::MetadataError>>> {
     let Reply::Config(ConfigReply::Altered(results)) = reply else {
         return None;

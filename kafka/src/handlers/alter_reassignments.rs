@@ -1,7 +1,7 @@
 //! `AlterPartitionReassignments` (45).
 //!
 //! Owns: which replicas a partition may have.
-//! Never: moves data: every broker there is has it already.
+//! Never: moves data: every existing broker has it already.
 //! Invariants: one answer per partition, in the order asked for.
 //! Source: docs/design/kafka.md#administration; KIP-455, KIP-860 (1).
 

@@ -1,7 +1,7 @@
-//! `ApiVersions` (18): what is spoken here.
+//! `ApiVersions` (18): the supported APIs and versions.
 //!
 //! Owns: the answer from the version table; the answer to a client that is newer than the table.
-//! Never: announces a feature whose behaviour is not complete: clients go by it.
+//! Never: announces a feature whose behaviour is not complete: clients rely on it.
 //! Invariants: the response header never has tagged fields.
 //! Source: docs/design/kafka.md#versions, docs/design/kafka.md#connections; KIP-35, KIP-511, KIP-584, KIP-1242 (5).
 
@@ -21,7 +21,7 @@ use crate::frame::Request;
 use crate::gather::{Call, Response, Step};
 use crate::versions::{Api, ApiKey, TABLE};
 
-/// What a client says that means no broker of its own.
+/// The node id of a client that expects no particular broker.
 const NO_NODE: i32 = -1;
 /// First version in which clients name their software.
 const FIRST_WITH_SOFTWARE: i16 = 3;
@@ -71,7 +71,8 @@ pub(super) fn refuse(correlation: i32) -> Result<Response, SessionError> {
         .map_err(|error| SessionError::Closed(error.to_string()))
 }
 
-/// Whether a client that says whom it means has reached them: addresses move from one cluster to another.  spec: KIP-1242
+/// Checks that the client reached the cluster and broker that it expects. Addresses can move
+/// between clusters.  spec: KIP-1242
 fn check_goal(body: &ApiVersionsRequest, own: &KafkaConfig) -> Result<(), Code> {
     match (body.cluster_id.as_deref(), body.node_id) {
         (None, NO_NODE) => Ok(()),

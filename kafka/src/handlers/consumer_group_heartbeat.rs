@@ -1,8 +1,8 @@
-//! `ConsumerGroupHeartbeat` (68): all that a member of the consumer protocol ever asks.
+//! `ConsumerGroupHeartbeat` (68): the only membership request of the consumer protocol.
 //!
-//! Owns: what a request must say in each situation; the epochs that mean something else than an epoch.
+//! Owns: the required fields in each situation, and the sentinel epochs.
 //! Never: keeps a member.
-//! Invariants: a field that is null has not changed; an assignment that is null neither.
+//! Invariants: a null field or assignment means unchanged.
 //! Source: docs/design/kafka.md#newer-protocols; KIP-848 (0), KIP-1082 (1).
 
 use std::collections::BTreeSet;
@@ -26,7 +26,7 @@ const FIRST_WITH_OWN_ID: i16 = 1;
 pub(super) const JOINS: i32 = 0;
 /// Epoch of a member that leaves.
 const LEAVES: i32 = -1;
-/// Epoch of a static member that comes back.
+/// Epoch of a static member that leaves temporarily.
 pub(super) const PAUSES: i32 = -2;
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
@@ -49,10 +49,10 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     }))
 }
 
-/// Whether the request says what it must.
+/// Checks that the required fields are present.
 ///
 /// # Errors
-/// What is missing.
+/// A message that names the missing field.
 fn check(body: &ConsumerGroupHeartbeatRequest, version: i16) -> Result<(), &'static str> {
     let is_empty = |text: &Option<StrBytes>| text.as_ref().is_some_and(|text| text.is_empty());
     let epoch = body.member_epoch;
@@ -96,7 +96,7 @@ fn check(body: &ConsumerGroupHeartbeatRequest, version: i16) -> Result<(), &'sta
     }
 }
 
-/// What a member epoch asks for.
+/// The membership change that a member epoch encodes.
 pub(super) fn wish(epoch: i32) -> Wish {
     match (epoch, values::generation(epoch)) {
         (JOINS, _) => Wish::Join,
@@ -156,7 +156,7 @@ fn answer(beaten: Beaten, epoch: i32) -> ConsumerGroupHeartbeatResponse {
     });
     build!(ConsumerGroupHeartbeatResponse {
         member_id: Some(StrBytes::from(beaten.member)),
-        // Who leaves hears its own word again.
+        // A leaving member gets its own epoch back.
         member_epoch: match epoch {
             LEAVES | PAUSES => epoch,
             _ => values::wire_generation(beaten.epoch),

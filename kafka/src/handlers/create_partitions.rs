@@ -1,6 +1,6 @@
 //! `CreatePartitions` (37).
 //!
-//! Owns: what the shape of the request forbids.
+//! Owns: structural validation of the request.
 //! Never: knows how many partitions there are.
 //! Invariants: one result per distinct name, in the order of their first mention.
 //! Source: docs/design/kafka.md#configs; KIP-195.

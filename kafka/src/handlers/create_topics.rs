@@ -1,6 +1,6 @@
 //! `CreateTopics` (19).
 //!
-//! Owns: what the shape of the request forbids; the config entries of the response.
+//! Owns: structural validation of the request; the config entries of the response.
 //! Never: decides about names, limits or placement; the metadata does.
 //! Invariants: one result per distinct name, in the order of their first mention.
 //! Source: docs/design/kafka.md#configs; KIP-464, KIP-525 (5), KIP-516 (7).

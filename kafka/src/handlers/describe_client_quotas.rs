@@ -1,6 +1,6 @@
 //! `DescribeClientQuotas` (48).
 //!
-//! Owns: what a filter may say.
+//! Owns: validation of filters.
 //! Never: knows which quotas there are.
 //! Invariants: a filter that makes no sense is refused as a whole.
 //! Source: docs/design/kafka.md#quotas; KIP-546, KIP-612.
@@ -51,7 +51,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         };
         let entries = entries.into_iter().map(entry).collect();
         call.respond(&build!(DescribeClientQuotasResponse {
-            // Kafka says nothing in so many words here, and null elsewhere.
+            // Kafka sends an empty message here, and null elsewhere.
             error_message: Some(StrBytes::default()),
             entries: Some(entries),
         }))

@@ -1,6 +1,6 @@
 //! `DescribeConfigs` (32).
 //!
-//! Owns: what of an entry a version and a request show.
+//! Owns: the fields of an entry that each version and request gets.
 //! Never: shows a sensitive value.
 //! Invariants: one result per distinct resource, in the order of their first mention.
 //! Source: docs/design/kafka.md#configs; KIP-226 (1), KIP-569 (3).
@@ -24,7 +24,7 @@ use crate::frame::Request;
 use crate::gather::{self, Call, Refusal, Step};
 use crate::limits::DESCRIBED_ELEMENTS_MAX;
 
-/// What was asked for besides the values.
+/// The requested details besides the values.
 #[derive(Clone, Copy, Debug)]
 struct Extras {
     synonyms: bool,

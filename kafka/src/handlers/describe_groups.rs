@@ -56,7 +56,7 @@ fn take(reply: Reply) -> Option<Outcome> {
 
 fn entry(outcome: Outcome, version: i16) -> DescribedGroup {
     match outcome {
-        // One of the consumer protocol has a request of its own.
+        // A group of the consumer protocol is described by another API.
         Ok(view)
             if view.state == GroupState::Dead
                 || view.readers.is_some()

@@ -1,4 +1,4 @@
-//! `DescribeLogDirs` (35): how much each partition takes, and how much the device has.
+//! `DescribeLogDirs` (35): partition sizes and disk space.
 //!
 //! Owns: the walk over all shards, a bounded piece at a time.
 //! Never: looks at files: shards know how long they are.
@@ -22,12 +22,12 @@ use crate::codec::{StrBytes, build};
 use crate::frame::Request;
 use crate::gather::{Call, Gather, Response, Step, Work};
 
-/// Bytes of a device that has not said yet.
+/// The size of a device that has not been measured yet.
 const UNKNOWN: i64 = -1;
 
 type Wanted = BTreeMap<String, BTreeSet<i32>>;
 
-/// What was found so far.
+/// The results so far.
 struct Walk {
     /// `None` for every partition.
     wanted: Option<Wanted>,

@@ -1,4 +1,4 @@
-//! `DescribeProducers` (61): who wrote to a partition lately.
+//! `DescribeProducers` (61): the recent producers of a partition.
 //!
 //! Owns: the form of a producer's state on the wire.
 //! Never: keeps producers: each partition does.
@@ -22,7 +22,7 @@ use crate::gather::{Call, FanOut, Step};
 
 type Outcome = Result<Vec<ActiveProducer>, Code>;
 
-/// What the wire has for a number that there is not.
+/// The encoding of an absent number.
 const NONE: i32 = -1;
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {

@@ -20,7 +20,7 @@ use crate::error_map::{self, Code};
 use crate::frame::Request;
 use crate::gather::{self, Call, Response, Step};
 
-/// The topic that the metadata log is in Kafka.
+/// Kafka's topic name for the metadata log.
 const TOPIC: &str = "__cluster_metadata";
 /// Name of the one listener.
 const LISTENER: &str = "PLAINTEXT";
@@ -87,7 +87,7 @@ fn respond(
         let message = "the voters elect a leader: ask again".to_owned();
         return refuse(call, Code::LeaderNotAvailable, message);
     };
-    // The leader is always where it is itself; of the others it is not known when they were heard last.
+    // The leader is always caught up. The last contact with other voters is unknown.
     let now = call.now.wall.as_millis();
     let replicas = |members: &[QuorumMember]| {
         let members = members.iter().map(|member| {

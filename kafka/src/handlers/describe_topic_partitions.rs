@@ -66,7 +66,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     }))
 }
 
-/// The cursor says something impossible.
+/// The response for an invalid cursor.
 fn refuse(
     call: &mut Call<'_>,
     body: &DescribeTopicPartitionsRequest,

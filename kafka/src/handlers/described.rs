@@ -1,6 +1,6 @@
-//! Topics and brokers as they are, for whoever decides something about them.
+//! Current topics and brokers, for handlers that need them.
 //!
-//! Owns: the question, and finding a partition in its answer.
+//! Owns: the describe command, and finding a partition in its reply.
 //! Never: creates a topic.
 //! Invariants: topics are answered in the order asked for.
 //! Source: docs/design/kafka.md#topics.
@@ -11,7 +11,7 @@ use api::{Reply, SessionError, TopicCommand, TopicReply};
 use super::values;
 use crate::gather::{self, Call, Response, Step};
 
-/// What a command that describes topics without making any looks like.
+/// A command that describes topics without creating any.
 pub(super) fn command(topics: TopicFilter) -> TopicCommand {
     TopicCommand::Describe {
         topics,
@@ -19,7 +19,7 @@ pub(super) fn command(topics: TopicFilter) -> TopicCommand {
     }
 }
 
-/// Asks, and answers with what `finish` makes of the view.
+/// Describes topics and builds the response with `finish`.
 pub(super) fn ask<F>(call: &mut Call<'_>, topics: TopicFilter, finish: F) -> Step
 where
     F: FnOnce(&mut Call<'_>, MetadataView) -> Result<Response, SessionError> + 'static,

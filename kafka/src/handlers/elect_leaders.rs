@@ -1,6 +1,6 @@
 //! `ElectLeaders` (43).
 //!
-//! Owns: what there is to elect while a partition has one replica.
+//! Owns: the outcome of elections while a partition has one replica.
 //! Never: moves a leader.
 //! Invariants: a request for all partitions is answered with those that have no leader.
 //! Source: docs/design/kafka.md#administration; KIP-183, KIP-460.

@@ -2,7 +2,8 @@
 //!
 //! Owns: which version of transactions a request belongs to.
 //! Never: ends anything; the coordinator does.
-//! Invariants: from version 5 on the answer says who the producer is in its next transaction.
+//! Invariants: from version 5 on the answer carries the producer's id and epoch for its next
+//! transaction.
 //! Source: docs/design/kafka.md#transactions; KIP-98, KIP-360 (2), KIP-890 (5).
 
 use api::error::TransactionError;
@@ -16,7 +17,7 @@ use crate::error_map;
 use crate::frame::Request;
 use crate::gather::{self, Call, Response, Step};
 
-/// First version that names a producer that was replaced as such.
+/// First version with an error code for a fenced producer.
 const FIRST_WITH_FENCED: i16 = 2;
 /// First version in which each transaction has an epoch of its own.
 const FIRST_WITH_EPOCHS: i16 = 5;

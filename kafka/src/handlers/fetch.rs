@@ -106,7 +106,8 @@ fn write(
         .map_err(|error| call.unwritable(&error))
 }
 
-/// The reader is in debt and gets no records for now. Without a session to go on with it has to name its partitions again.
+/// Throttles a consumer with an empty response. It gets no session, so it must name its partitions
+/// again.
 fn put_off(call: &Call<'_>, terms: Terms) -> Result<Response, SessionError> {
     let turn = match terms.turn {
         Turn::Next(id) => Turn::Next(id),
@@ -116,7 +117,7 @@ fn put_off(call: &Call<'_>, terms: Terms) -> Result<Response, SessionError> {
     write(call, head, &[], Vec::new())
 }
 
-/// Writes what a long poll has gathered.
+/// Writes the response of a long poll.
 fn respond(
     call: &mut Call<'_>,
     terms: Terms,
@@ -124,7 +125,7 @@ fn respond(
     progress: Vec<Progress>,
 ) -> Result<Response, SessionError> {
     let version = call.version();
-    // What was asked for in parallel may be more than was wanted, in all or of one partition.
+    // Parallel fetches may exceed the total or a partition's limit.
     let mut room = usize::try_from(terms.bytes_max).unwrap_or(usize::MAX);
     let mut is_first = true;
     // A plain `collect` would write into the memory of `progress`, and then shrink it, which costs more.

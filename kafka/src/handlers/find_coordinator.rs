@@ -1,7 +1,7 @@
-//! `FindCoordinator` (10): where a group or a transaction is looked after.
+//! `FindCoordinator` (10): the coordinator of a group or transaction.
 //!
 //! Owns: the single key of old versions and the list of new ones; key types that do not exist here.
-//! Never: answers an address that nobody can reach.
+//! Never: returns an unreachable address.
 //! Invariants: one entry per key.
 //! Source: docs/design/kafka.md#classic-groups; KIP-699 (4), KIP-932 (6).
 

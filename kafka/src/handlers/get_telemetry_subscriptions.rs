@@ -1,6 +1,6 @@
 //! `GetTelemetrySubscriptions` (71).
 //!
-//! Owns: what a client is told about its metrics.
+//! Owns: the subscription that a client receives.
 //! Never: asks for metrics that no subscription wants: without one, clients stay quiet.
 //! Invariants: a client that has no instance id gets one.
 //! Source: docs/design/kafka.md#newer-protocols; KIP-714.
@@ -29,7 +29,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     }))
 }
 
-/// Asks what a client is to send, and answers with what `finish` makes of it.
+/// Fetches the client's telemetry plan and builds the response with `finish`.
 pub(super) fn ask<F>(
     call: &mut Call<'_>,
     (id, instance): (String, Option<[u8; 16]>),

@@ -3,7 +3,7 @@
 //! Owns: what versions add: rebalance timeout (1), member id round trip (4), static members (5), nullable
 //! protocol (7), skipped assignment (9).
 //! Never: interprets subscription bytes.
-//! Invariants: what is kept by the group has its own memory, not the receive buffer's.
+//! Invariants: data that the group keeps is copied out of the receive buffer.
 //! Source: docs/design/kafka.md#classic-groups; KIP-62, KIP-394, KIP-345, KIP-559, KIP-814.
 
 use api::error::GroupError;

@@ -1,9 +1,9 @@
 //! `ListConfigResources` (74).
 //!
-//! Owns: which kinds of things have configuration.
-//! Never: says what it is; `DescribeConfigs` does.
-//! Invariants: version 0 knows subscriptions to the metrics of clients only; of those and of groups, only what is configured
-//! is listed.
+//! Owns: the resource types that have configs.
+//! Never: returns the configs; `DescribeConfigs` does.
+//! Invariants: version 0 knows subscriptions to the metrics of clients only; of those and of
+//! groups, only configured ones are listed.
 //! Source: docs/design/kafka.md#administration; KIP-1000, KIP-1142 (1); answers of Apache Kafka 4.4.
 
 use std::collections::BTreeSet;
@@ -24,7 +24,7 @@ use crate::gather::{Call, FanOut, Step};
 
 const KINDS: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
-/// What is asked of the broker.
+/// One reply from the broker.
 enum Answer {
     Described(MetadataView),
     Listed(Result<Vec<Named>, MetadataError>),

@@ -24,18 +24,18 @@ use crate::gather::{Call, FanOut, Response, Step};
 /// First version that returns epochs.
 const FIRST_WITH_EPOCH: i16 = 4;
 
-/// What the answer of a partition shows.
+/// The fields in a partition's answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Show {
     // The offset alone; special values have no timestamp.
     Offset,
     // Offset and timestamp of a record.
     Record,
-    // That there is none: nothing is tiered.  The partition is asked all the same, for its errors.
+    // No offset, because nothing is tiered. The partition is still queried for its errors.
     Nothing,
 }
 
-/// One partition of the response to be.
+/// One partition of the pending response.
 struct Place {
     index: i32,
     show: Show,

@@ -1,7 +1,7 @@
 //! `ListPartitionReassignments` (46).
 //!
-//! Owns: the answer while no replica can be on its way.
-//! Never: checks whether what is asked for exists, as Kafka does not either.
+//! Owns: the answer while replicas cannot move.
+//! Never: checks that the named partitions exist; neither does Kafka.
 //! Invariants: the list is empty.
 //! Source: docs/design/kafka.md#administration; KIP-455.
 

@@ -48,7 +48,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         .drain(..)
         .partition(|state| STATES.contains(&state.as_str()));
     if known.is_empty() && !unknown_state_filters.is_empty() {
-        // Nothing is in a state that there is not.
+        // An unknown state matches no transaction.
         let none = build!(ListTransactionsResponse {
             unknown_state_filters
         });

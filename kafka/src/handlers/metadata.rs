@@ -58,7 +58,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         topics,
         auto_create: body.allow_auto_topic_creation,
     };
-    // Topics are made whatever it costs; who asks for them waits afterwards.
+    // Topics are created regardless of the quota; the client is throttled afterwards.
     let charge = Charge::begin(call, i16::MAX);
     let command = match body.allow_auto_topic_creation {
         true => charge.on(command),

@@ -1,8 +1,9 @@
-//! Partitions that requests create or delete, and who pays for them.
+//! Quota charges for created and deleted partitions.
 //!
 //! Owns: from which version on a request is refused while its client is in debt; the wait that follows.
 //! Never: counts partitions; the broker does.
-//! Invariants: who was refused waits until his debt is paid; so does who made a debt that his version cannot be refused for.
+//! Invariants: a refused client is throttled until its debt is paid; so is a client in debt whose
+//! version cannot be refused.
 //! Source: docs/design/kafka.md#quotas; KIP-599.
 
 use std::time::Duration;
@@ -22,7 +23,8 @@ pub(super) struct Charge {
 }
 
 impl Charge {
-    /// Of a request whose clients know of the refusal from version `refuses_since` on.
+    /// Starts the charge of a request whose clients know of the refusal from version
+    /// `refuses_since` on.
     pub(super) fn begin(call: &Call<'_>, refuses_since: i16) -> Self {
         let account = call.kept.tab.mutations().cloned();
         Self {
@@ -35,7 +37,7 @@ impl Charge {
         }
     }
 
-    /// The command with whom it is charged to.
+    /// Wraps the command with the account to charge.
     pub(super) fn on(&self, command: TopicCommand) -> TopicCommand {
         match &self.account {
             Some(account) => TopicCommand::Charged {
@@ -47,7 +49,7 @@ impl Charge {
         }
     }
 
-    /// The command is answered, with these errors among others.
+    /// Computes the throttle time once the command is answered with these errors.
     pub(super) fn settle<'a>(
         self,
         call: &mut Call<'_>,

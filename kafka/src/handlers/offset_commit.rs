@@ -75,7 +75,7 @@ fn topic_key(topic: &OffsetCommitRequestTopic, version: i16) -> TopicKey {
     }
 }
 
-/// What one partition of this request, or of a transaction's, commits.
+/// One partition's commit, transactional or not.
 pub(super) fn offset(
     topic: TopicKey,
     (index, position): (i32, Position),

@@ -2,7 +2,8 @@
 //!
 //! Owns: the three shapes of the request; names for ids and ids for names when everything committed is asked.
 //! Never: keeps offsets.
-//! Invariants: what is asked is answered once, in order; what is not committed is -1 with an empty metadata, not an error.
+//! Invariants: each partition is answered once, in order; a missing commit is -1 with an empty
+//! metadata, not an error.
 //! Source: docs/design/kafka.md#classic-groups; KIP-88 (2), KIP-447 (7), KIP-709 (8), KIP-848 (9), KIP-516 (10).
 
 mod shape;

@@ -22,10 +22,10 @@ use crate::gather::{Call, FanOut, Step};
 
 type Outcome = Result<Option<(LeaderEpoch, Offset)>, Code>;
 
-/// One partition of the response to be.
+/// One partition of the pending response.
 struct Place {
     index: i32,
-    // The epoch asked about is none of the negative ones.
+    // Whether the requested epoch is non-negative.
     is_known: bool,
 }
 

@@ -1,7 +1,7 @@
 //! `Produce` (0): batches into partitions.
 //!
-//! Owns: what can be refused without asking the partition; silence and closing with acks=0; how far each batch may
-//! be decompressed, and whether its header is believed.
+//! Owns: validation that needs no partition; silence and closing with acks=0; how far each batch
+//! may be decompressed, and whether its header is trusted.
 //! Never: copies a batch.
 //! Invariants: one `Append` per acceptable batch, emitted in the order of the request, which keeps
 //! pipelined requests of an idempotent producer in sequence.
@@ -34,7 +34,8 @@ use crate::trust::Trust;
 
 /// First version whose clients know that a transaction has to be aborted.  spec: KIP-890
 const FIRST_WITH_ABORTABLE: i16 = 11;
-/// First version in which a partition gets into the transaction with its first record.  spec: KIP-890
+/// First version in which a partition is added to the transaction with its first record.  spec:
+/// KIP-890
 const FIRST_IMPLICIT: i16 = 12;
 /// First version that may carry zstd.  spec: KIP-110
 const FIRST_WITH_ZSTD: i16 = 7;
@@ -56,12 +57,12 @@ impl From<Refusal> for Box<Rejected> {
 
 type Outcome = Result<Appended, Box<Rejected>>;
 
-/// What every batch of one request shares.
+/// The parameters shared by all batches of a request.
 struct Terms {
     acks: Acks,
     version: i16,
     transaction: Option<Arc<Membership>>,
-    // Compressed batches, which share what may be decompressed for one request.
+    // The number of compressed batches, which share the request's decompression budget.
     compressed: usize,
 }
 
@@ -72,7 +73,7 @@ struct Part {
     outcome: Option<Outcome>,
 }
 
-/// A request whose batches are on their way.
+/// A request whose batches are in flight.
 pub(crate) struct Appends {
     topics: Few<TopicSpan>,
     parts: Few<Part>,
@@ -246,7 +247,7 @@ fn admitted(acks: i16) -> Result<Acks, Refusal> {
     }
 }
 
-// At least one: what may be decompressed is divided by it.
+// At least one, because it divides the decompression budget.
 fn compressed_batches(frame: &[u8], partitions: &[PartitionData]) -> usize {
     if let [_] = partitions {
         return 1;
@@ -258,7 +259,7 @@ fn compressed_batches(frame: &[u8], partitions: &[PartitionData]) -> usize {
     compressed.count().max(1)
 }
 
-// Bytes that a batch may decompress to where its topic demands a look at its records.
+// Bytes that a batch may decompress to where its topic requires inspecting its records.
 fn inspect_bytes_max(info: &BatchInfo, compressed: usize) -> usize {
     if info.compression == Compression::None {
         return 0;

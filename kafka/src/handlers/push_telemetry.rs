@@ -1,8 +1,8 @@
 //! `PushTelemetry` (72).
 //!
-//! Owns: counting what clients send.
-//! Never: keeps or reads metrics: who wants them finds how many came, and of whom, in the broker's own.
-//! Invariants: what is refused is counted as refused, with Kafka's code.
+//! Owns: counting telemetry pushes.
+//! Never: stores or parses the metrics; the broker's own metrics count the pushes.
+//! Invariants: a refused push is counted as refused, with Kafka's code.
 //! Source: docs/design/kafka.md#newer-protocols; KIP-714.
 
 use api::SessionError;

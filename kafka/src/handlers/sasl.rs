@@ -1,7 +1,7 @@
 //! `SaslHandshake` (17) and `SaslAuthenticate` (36) on a listener without SASL.
 //!
 //! Owns: the refusal of both.
-//! Never: logs anybody in; `login` does, before this protocol hears a word.
+//! Never: authenticates; `login` does, before this session sees a request.
 //! Invariants: none.
 //! Source: docs/design/security.md#authentication.
 

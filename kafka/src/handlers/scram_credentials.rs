@@ -1,8 +1,8 @@
 //! `DescribeUserScramCredentials` (50) and `AlterUserScramCredentials` (51).
 //!
-//! Owns: numbers of mechanisms, what is wrong with a request before anybody is asked.
+//! Owns: numbers of mechanisms, and validation of the request.
 //! Never: sees a password: clients hash it.
-//! Invariants: one result per user; a user that is named twice is refused, and nobody else with it.
+//! Invariants: one result per user; a user that is named twice is refused without affecting others.
 //! Source: KIP-554.
 
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 //!
 //! Owns: what a version demands.
 //! Never: interprets assignment bytes.
-//! Invariants: what is kept by the group has its own memory, not the receive buffer's.
+//! Invariants: data that the group keeps is copied out of the receive buffer.
 //! Source: docs/design/kafka.md#classic-groups; KIP-345 (3), KIP-559 (5).
 
 use api::error::GroupError;

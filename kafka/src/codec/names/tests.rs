@@ -1,6 +1,6 @@
 //! Names that are shared between requests.
 //!
-//! Owns: agreement with names that are not, bounds of what is kept.
+//! Owns: agreement with unshared names, and the cache's bounds.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
 //! Source: ARCHITECTURE.md#invariants (A9).

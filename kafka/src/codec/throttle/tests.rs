@@ -1,4 +1,4 @@
-//! Where the throttle time is, by the word of another codec.
+//! Tests of the throttle time's position against another codec.
 //!
 //! Owns: every API and version of the table.
 //! Never: part of the product.
@@ -12,7 +12,7 @@ use crate::versions::TABLE;
 
 const FIELD: &str = "throttle_time_ms: 7,";
 
-/// A response without elements, filled with what reads as "empty" in its regime, and its header.
+/// A response without elements, filled with bytes that decode as empty, and its header.
 fn frame(api: &Api, version: i16) -> Vec<u8> {
     let header = PREFIX_BYTES + CORRELATION_BYTES;
     let header = header + usize::from(api.has_tagged_response_header(version));

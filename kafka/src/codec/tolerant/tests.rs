@@ -1,6 +1,7 @@
 //! Requests of every kind as no client library writes them.
 //!
-//! Owns: agreement of the layouts with the generated codec; what is read in spite of it.
+//! Owns: agreement of the layouts with the generated codec; input that only the tolerant path
+//! accepts.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
 //! Source: codec/layout.rs.
@@ -90,7 +91,7 @@ fn strictly<T: KafkaDecode + std::fmt::Debug>(
         .map(|request| format!("{request:?}"))
 }
 
-/// The same of what a handler gets.
+/// The same for the request that a handler gets.
 fn leniently<T: kafka_wire::KafkaRequest + std::fmt::Debug>(
     body: Bytes,
     api: &Api,
@@ -233,7 +234,7 @@ fn flags_and_tagged_fields_are_read_as_loosely_as_kafka_does() {
             flag: 0xff,
             ..PLAIN
         },
-        // Fields that fall, that repeat, and an empty one.
+        // Descending, repeated and empty tagged fields.
         Style {
             tags: &[3, 9, 1, b'a', 7, 1, b'b', 7, 0],
             ..PLAIN

@@ -2,8 +2,8 @@
 //!
 //! Owns: the order in which partitions are asked, the bytes they may return, when to park and when to stop.
 //! Never: reads a clock or polls: shards wake parked fetches.
-//! Invariants: while probing, what is asked for and not answered plus what is there is at most `bytes_max`; a
-//! partition has at most one command unanswered; after the first cancellation nothing is asked again.
+//! Invariants: while probing, requested plus received bytes are at most `bytes_max`; a partition
+//! has at most one command unanswered; after the first cancellation nothing is asked again.
 //! Source: docs/design/kafka.md#fetch; KIP-74 (order and one whole batch).
 
 use std::time::Duration;
@@ -24,7 +24,7 @@ use crate::gather::{Call, Gather, Response};
 use crate::handlers::values;
 use crate::limits::{LONG_POLL_GRACE_MS, LONG_POLL_TICK_MS, LONG_POLL_TICKED_WAIT_MS_MIN};
 
-/// What the reader wants of the whole request.
+/// The request-wide parameters of a fetch.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Terms {
     /// Milliseconds to wait for `bytes_min`.
@@ -35,7 +35,7 @@ pub(super) struct Terms {
     pub(super) bytes_max: u32,
     /// Visibility.
     pub(super) isolation: Isolation,
-    /// What of the answer the reader knows.
+    /// How the request uses its fetch session.
     pub(super) turn: Turn,
 }
 
@@ -53,13 +53,13 @@ impl Terms {
 }
 
 model::transitions! {
-    /// How far a long poll is.
+    /// The phase of a long poll.
     enum Phase {
-        /// Each partition is asked what it has now, in order, as far as the bytes reach.
+        /// Partitions are read in order without waiting, until the byte budget is used.
         Probing => [Parked, Finishing],
         /// Too little: the partitions wait for more.
         Parked => [Finishing],
-        /// Enough, or an error, or too late: what is still parked comes back.
+        /// Enough data, an error or the deadline: parked fetches are being cancelled.
         Finishing => [],
     }
 }
@@ -69,7 +69,7 @@ model::transitions! {
 pub(super) struct Progress {
     /// As asked.
     pub(super) asked: PartitionAsked,
-    /// What the last answer said, without its records.
+    /// The last reply, without its records.
     pub(super) view: Option<Result<Fetched, ReadError>>,
     /// Records of all its answers.
     pub(super) records: Records,
@@ -95,7 +95,7 @@ pub(super) struct LongPoll {
     is_urgent: bool,
 }
 
-/// What a command asks of one partition.
+/// The parameters of one partition's fetch.
 struct Ask {
     bytes_max: u64,
     wait_until: Option<Instant>,
@@ -149,12 +149,12 @@ impl LongPoll {
             .saturating_sub(self.reserved)
     }
 
-    // Asks further partitions, as far as the bytes that were promised reach.
+    // Fetches further partitions while the byte budget lasts.
     fn probe(&mut self, call: &mut Call<'_>) {
         while self.probed < self.parts.len() {
             let room = self.room();
-            // With all bytes promised, later answers may free some. With all bytes there, the others are
-            // still asked for their state.
+            // If the budget is only reserved, later replies may free some. If it is used, the
+            // remaining partitions are still asked for their offsets.
             if room == 0 && self.reserved > 0 {
                 return;
             }
@@ -260,7 +260,7 @@ impl LongPoll {
                 self.is_urgent |= fetched.diverging.is_some();
                 let mut records = std::mem::take(&mut fetched.records);
                 let bytes: usize = records.iter().map(Bytes::len).sum();
-                // To retain all is not free.
+                // `retain` costs time even when it removes nothing.
                 if records.iter().any(Bytes::is_empty) {
                     records.retain(|chunk| !chunk.is_empty());
                 }
@@ -284,7 +284,7 @@ impl LongPoll {
         Some(bytes)
     }
 
-    // Calls back whatever is parked.
+    // Cancels all parked fetches.
     fn stop(&mut self, call: &mut Call<'_>) {
         if self.phase != Phase::Parked {
             return;
@@ -345,7 +345,7 @@ impl LongPoll {
         if self.is_satisfied() {
             self.stop(call);
         } else if bytes > 0 && call.now.instant < self.deadline {
-            // Some, but not enough: go on behind what came.
+            // Some data, but not enough: continue after it.
             self.park_one(call, place);
         }
         self.finish_if_done(call)
@@ -379,7 +379,7 @@ impl Gather for LongPoll {
             && part.asked.bytes_max > 0
             && self.may_wait()
         {
-            // One partition answers at once if it has something; there is nothing to be gained by a probe.
+            // A single partition answers at once if it has data, so a probe gains nothing.
             self.probed = 1;
             self.park(call);
             return self.finish_if_done(call);
@@ -423,7 +423,8 @@ fn out_of_range() -> ReadError {
     }
 }
 
-// Where the next answer has to begin: behind the last batch that came. `None` if there is no such offset.
+// Where the next answer has to begin: after the last batch that came. `None` if there is no such
+// offset.
 fn next_offset(part: &Progress) -> Option<Offset> {
     let Some(last) = part.records.last() else {
         return Offset::from_wire(part.asked.offset);

@@ -1,8 +1,9 @@
 //! Fetch sessions: a reader of many partitions names only those that changed, and is told only of those that did.
 //!
-//! Owns: the session of a connection; what is left out of an answer.
+//! Owns: the session of a connection; the omission of unchanged partitions.
 //! Never: outlives its connection: the reader begins another one.
-//! Invariants: records, errors and moved ends are always told; who got records has his next turn after the others.
+//! Invariants: records, errors and changed offsets are always sent; a partition that returned
+//! records moves to the end of the order.
 //! Source: docs/design/kafka.md#fetch-sessions; KIP-227, KIP-516 (ids of topics).
 
 #[cfg(test)]
@@ -18,7 +19,7 @@ use crate::error_map::Code;
 
 /// Partitions of a session. With more of them a session is declined, which is always allowed.
 const PARTITIONS_MAX: usize = 4_000;
-/// An end that no partition has: the next answer tells it.
+/// An impossible offset, which forces the partition into the next response.
 const UNTOLD: i64 = -1;
 
 /// How a request uses the session of its connection.
@@ -26,9 +27,9 @@ const UNTOLD: i64 = -1;
 pub(super) enum Turn {
     /// Not at all.
     Without,
-    /// It begins this one: everything is told.
+    /// It opens this session and gets a full response.
     First(i32),
-    /// It goes on with this one: what changed is told.
+    /// It continues this session and gets only changes.
     Next(i32),
 }
 
@@ -52,7 +53,7 @@ pub(crate) struct Sessions {
 #[derive(Debug)]
 struct Session {
     id: i32,
-    /// What the next request says.
+    /// The expected epoch of the next request.
     epoch: i32,
     /// A reader that changes between names and ids must begin a new session.
     has_topic_ids: bool,
@@ -65,12 +66,13 @@ struct Part {
     asked: PartitionAsked,
     high_watermark: i64,
     log_start: i64,
-    /// Those with smaller numbers are read before.
+    /// Partitions with lower numbers are read first.
     turn: u64,
 }
 
 impl Sessions {
-    /// What a request means for the session; a request that goes on with one gets all of its partitions.
+    /// Applies a request to the session. An incremental request is expanded to all of the session's
+    /// partitions.
     ///
     /// # Errors
     /// There is no such session, or the request is not its next.
@@ -131,7 +133,7 @@ impl Sessions {
         Ok(turn)
     }
 
-    /// Leaves out of an answer what its reader knows.
+    /// Removes unchanged partitions from a response.
     ///
     /// # Errors
     /// The session was replaced while the request waited.
@@ -171,7 +173,7 @@ impl Sessions {
 }
 
 impl Session {
-    /// Takes what a request says of partitions, new ones included.
+    /// Adds or updates the partitions that a request names.
     fn note(&mut self, request: &FetchRequest) {
         let mut partitions = request.partitions.iter();
         for topic in &request.topics {
@@ -212,14 +214,14 @@ impl Session {
         (spans, asked.collect())
     }
 
-    /// Notes an answer; whether the reader has to hear it.
+    /// Records a partition's answer. Returns whether it must be sent.
     fn tell(&mut self, label: &TopicLabel, answer: &PartitionAnswer) -> bool {
         let Some(part) = self.parts.get_mut(&(label.clone(), answer.index)) else {
             return true;
         };
         let ends = (answer.high_watermark, answer.log_start);
         let has_moved = (part.high_watermark, part.log_start) != ends;
-        // After an error the ends are told again.
+        // After an error the offsets are sent again.
         (part.high_watermark, part.log_start) = match answer.code {
             0 => ends,
             _ => (UNTOLD, UNTOLD),

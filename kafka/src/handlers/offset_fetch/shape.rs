@@ -1,7 +1,7 @@
 //! The shapes of `OffsetFetch`: flat below version 8, by group from there on.
 //!
 //! Owns: both of them, in both directions.
-//! Never: decides what is answered.
+//! Never: decides the contents of a response.
 //! Invariants: a flat request is one group.
 //! Source: KIP-709.
 

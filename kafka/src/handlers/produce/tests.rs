@@ -482,7 +482,7 @@ fn compressed_bytes_that_no_client_can_read_are_refused() {
 /// response over. A ratchet: these may only fall (docs/performance-method.md#what-is-measured-and-how).
 const ALLOCATIONS_MAX: [u64; 3] = [2, 0, 1];
 
-// What a hundred requests take, answer and send, `deep` of them at a time, when queues have grown to what they need.
+// Allocations for receiving, answering and sending 100 requests, `deep` at a time, after warm-up.
 fn allocations(deep: u64) -> [u64; 3] {
     let mut talk = Conversation::new();
     let body = request(9, vec![(4, Some(batch(&[b"a", b"b"])))]);

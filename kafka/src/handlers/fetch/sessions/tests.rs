@@ -1,6 +1,6 @@
 //! Sessions of a reader of two topics.
 //!
-//! Owns: what is told when, and in which order partitions have their turn.
+//! Owns: the contents of incremental responses, and the order of partitions.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
 //! Source: docs/design/kafka.md#fetch-sessions.
@@ -105,7 +105,7 @@ fn a_reader_names_and_hears_only_what_changed() {
     );
     assert_eq!(told(&mut sessions, turn, &quiet, &[0], 9), [0], "records");
 
-    // Who got records has his next turn last; his new offset came with the request.
+    // The partition that returned records goes last; its new offset came with the request.
     let mut moved = request((1, 2), &[("a", 0, 6)]);
     let turn = sessions.begin(&mut moved).unwrap();
     assert_eq!(order(&moved), [(1, 5), (2, 5), (0, 6)]);
