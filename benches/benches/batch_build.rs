@@ -1,4 +1,4 @@
-//! What building a batch costs, by codec.
+//! The cost of building a batch, by codec.
 //!
 //! Owns: the benchmark `build`.
 //! Never: measures making up the values.

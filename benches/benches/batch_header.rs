@@ -1,4 +1,4 @@
-//! What every produced batch costs: header checks, CRC, stamping.
+//! The cost of every produced batch: header checks, CRC, stamping.
 //!
 //! Owns: the benchmarks `crc`, `parse`, `parse_header`, `stamp`.
 //! Never: touches records.

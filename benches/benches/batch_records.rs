@@ -1,4 +1,4 @@
-//! What looking inside a batch costs: iteration, decompression, the deep check.
+//! The cost of inspecting a batch: iteration, decompression, the deep check.
 //!
 //! Owns: the benchmarks `walk`, `deep_check` and `outline`.
 //! Never: measures validation of the header.

@@ -1,4 +1,5 @@
-//! What an append costs among few partitions and among many, whose state is not in the processor's cache.
+//! The cost of an append among few partitions and among many, whose state is not in the processor's
+//! cache.
 //!
 //! Owns: the benchmarks `shard_spread/10`, `shard_spread/10000`: one round of appends.
 //! Never: touches a device.

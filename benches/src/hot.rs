@@ -24,21 +24,21 @@ use model::time::{Instant, Now, Timestamp};
 /// Time that passes between two steps.
 const STEP: Duration = Duration::from_micros(100);
 
-/// Why a function did not do what it is there for.
+/// Why a measured function failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HotError {
     /// There is no such function.
     #[error("`{name}` is none of {}", names().join(", "))]
     Unknown {
-        /// What was asked for.
+        /// The requested name.
         name: String,
     },
     /// It answered with an error, or not at all: its instructions would mean nothing.
     #[error("{what} went wrong: {why}")]
     Wrong {
-        /// What was being done.
+        /// The operation.
         what: &'static str,
-        /// What came instead.
+        /// The actual result.
         why: String,
     },
 }
@@ -85,14 +85,14 @@ const ALL: &[(&str, Make)] = &[
     ("kafka-fetch-10k", session::fetch),
 ];
 
-/// One round of a shard with so many partitions: [`SPREAD`] durable appends to some of them.
+/// One round of a shard with many partitions: [`SPREAD`] durable appends to some of them.
 pub struct Spread(Box<dyn Hot>);
 
 /// Appends of one round of [`Spread`].
 pub const SPREAD: usize = shard::SPREAD;
 
 impl Spread {
-    /// A shard with so many partitions.
+    /// A shard with this many partitions.
     ///
     /// # Errors
     /// It cannot be made.

@@ -1,4 +1,5 @@
-//! `rapidmq-hot NAME COUNT`: executes a hot function so often, for counting its instructions; `rapidmq-hot names` lists them.
+//! `rapidmq-hot NAME COUNT`: executes a hot function COUNT times, for counting its instructions;
+//! `rapidmq-hot names` lists them.
 //!
 //! Owns: the command line.
 //! Never: measures; `perf/ratchet` does.

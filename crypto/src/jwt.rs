@@ -57,7 +57,7 @@ pub enum JwtError {
     Name,
 }
 
-/// What the operator demands of tokens.
+/// The operator's requirements for tokens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rules {
     /// The value of `iss`.
@@ -72,7 +72,7 @@ pub struct Rules {
     pub roles: Vec<(String, String)>,
 }
 
-/// What a valid token says.
+/// The identity in a valid token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The name at the provider.

@@ -1,8 +1,9 @@
 //! Salted challenge and response: both sides prove that they know a password, and neither says it.
 //!
-//! Owns: [`Verifier`], what a broker keeps instead of a password; the messages of both sides.
+//! Owns: [`Verifier`], which a broker stores instead of a password; the messages of both sides.
 //! Never: keeps a password; says whether a user exists.
-//! Invariants: the nonce of the last message is compared whole; whoever steals a verifier cannot log in with it.
+//! Invariants: the nonce of the last message is compared whole; a stolen verifier is not enough to
+//! log in.
 //! Source: RFC 5802, RFC 7677; docs/design/security.md#authentication.
 
 #[cfg(test)]
@@ -26,10 +27,10 @@ const SALT_DIGITS: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyz";
 /// Bytes of any message of a client.
 const MESSAGE_BYTES_MAX: usize = 4_096;
 
-/// Why a login goes no further. The client is told nothing but that.
+/// Why a login failed. The client learns only that it failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScramError {
-    /// The message is not what the standard says.
+    /// The message violates the standard.
     #[error("the message is malformed")]
     Malformed,
     /// The proof is wrong, or there is no such user.
@@ -96,7 +97,8 @@ impl Hash {
     }
 }
 
-/// What a challenge reveals of the tool that hashed a password. Unknown users must look the same.
+/// The traits by which a challenge reveals the tool that hashed a password. Unknown users must look
+/// the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Shape {
     iterations: u32,
@@ -113,12 +115,12 @@ impl Shape {
     };
 }
 
-/// What a broker keeps of a password.
+/// The stored form of a password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Verifier {
-    /// How often the password was hashed.
+    /// The iteration count.
     pub iterations: u32,
-    /// With what.
+    /// The salt.
     pub salt: Vec<u8>,
     /// Checks the client's proof.
     pub stored_key: Vec<u8>,
@@ -135,7 +137,7 @@ impl std::fmt::Debug for Verifier {
 }
 
 impl Verifier {
-    /// Of a password that was salted already, as clients send it.
+    /// The verifier of an already salted password, as clients send it.
     #[must_use]
     pub fn of_salted(hash: Hash, salted: &[u8], salt: &[u8], iterations: u32) -> Self {
         let client_key = Zeroizing::new(hash.sign(salted, b"Client Key"));
@@ -154,7 +156,7 @@ impl Verifier {
         Self::of_salted(hash, &salted, salt, ITERATIONS)
     }
 
-    /// What an unknown user is challenged with: always the same for a name, and never right.
+    /// A decoy for an unknown user. It is stable for a name and matches no password.
     #[must_use]
     pub fn of_nobody(hash: Hash, secret: &[u8], name: &str, shape: Shape) -> Self {
         let key = hash.sign(secret, name.as_bytes());
@@ -173,7 +175,7 @@ impl Verifier {
         }
     }
 
-    /// What a stranger sees of it in a challenge.
+    /// The traits that a challenge reveals.
     #[must_use]
     pub fn shape(&self) -> Shape {
         Shape {
@@ -195,7 +197,7 @@ impl Verifier {
 /// The first message of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
-    /// Who it says it is.
+    /// The claimed user.
     pub user: String,
     nonce: String,
     /// The part that both sides sign.
@@ -208,10 +210,10 @@ impl Hello {
     /// Reads it.
     ///
     /// # Errors
-    /// It is malformed, or asks to be somebody else than who logs in.
+    /// It is malformed, or asks to act as another user.
     pub fn read(message: &[u8]) -> Result<Self, ScramError> {
         let text = readable(message)?;
-        // `n` or `y`: no channel binding; then, if at all, as whom to act.
+        // `n` or `y`: no channel binding; then an optional authorization id.
         let mut parts = text.splitn(3, ',');
         let (binding, actor, bare) = (parts.next(), parts.next(), parts.next());
         let (Some("n" | "y"), Some(actor), Some(bare)) = (binding, actor, bare) else {
@@ -245,7 +247,7 @@ pub struct Challenge {
     verifier: Verifier,
     hello: Hello,
     nonce: String,
-    /// What the client was sent.
+    /// The message sent to the client.
     sent: String,
 }
 
@@ -268,7 +270,7 @@ impl Challenge {
         }
     }
 
-    /// What the client is to be sent.
+    /// The message for the client.
     #[must_use]
     pub fn message(&self) -> &[u8] {
         self.sent.as_bytes()
@@ -280,13 +282,13 @@ impl Challenge {
         &self.hello.user
     }
 
-    /// What the proof is checked against.
+    /// The verifier for the proof.
     #[must_use]
     pub const fn verifier(&self) -> &Verifier {
         &self.verifier
     }
 
-    /// Judges the proof; the last message to the client, and who it is.
+    /// Checks the proof. Returns the final message and the user.
     ///
     /// # Errors
     /// The proof is wrong.
@@ -348,7 +350,7 @@ impl Client {
         format!("n,,{}", self.bare).into_bytes()
     }
 
-    /// The proof that the challenge asks for, and what the broker will answer if it knows the user.
+    /// The proof that the challenge asks for, and the expected server signature.
     ///
     /// # Errors
     /// The challenge is malformed, or not for this login.
@@ -365,7 +367,7 @@ impl Client {
             .and_then(decode)
             .ok_or(ScramError::Malformed)?;
         let iterations = attributes.expect('i').and_then(|text| text.parse().ok());
-        // Whoever asks for fewer wants to guess the password.
+        // A server that asks for fewer iterations may be trying to guess the password.
         let iterations = iterations.filter(|count| (ITERATIONS_MIN..=1_000_000).contains(count));
         let iterations = iterations.ok_or(ScramError::Malformed)?;
         if !nonce.starts_with(&self.nonce) || nonce.len() == self.nonce.len() {

@@ -1,6 +1,6 @@
 //! Random bytes from a seed.
 //!
-//! Owns: a stream that nobody can continue who does not know the seed.
+//! Owns: a random stream that is unpredictable without the seed.
 //! Never: repeats a block.
 //! Invariants: the same seed gives the same bytes, for the simulator.
 //! Source: docs/design/security.md#structure.
@@ -14,7 +14,7 @@ pub struct Stream {
 }
 
 impl Stream {
-    /// The stream of this seed, which whoever starts the process takes from the kernel.
+    /// The stream of this seed, which the caller takes from the kernel.
     #[must_use]
     pub fn new(seed: &[u8; 32]) -> Self {
         Self {

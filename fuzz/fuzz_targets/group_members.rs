@@ -1,4 +1,4 @@
-//! Fuzz target: what members of all three protocols send to one group.
+//! Fuzz target: requests of all three protocols to one group.
 //!
 //! Owns: the entry point for libFuzzer.
 //! Never: more than a call; the body is `rapidmq_fuzz::group_members`, which a test replays too.

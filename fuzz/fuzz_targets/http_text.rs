@@ -1,4 +1,4 @@
-//! Fuzz target: what HTTP clients write.
+//! Fuzz target: text from HTTP clients.
 //!
 //! Owns: the entry point for libFuzzer.
 //! Never: more than a call; the body is `rapidmq_fuzz::http_text`, which a test replays too.

@@ -1,7 +1,7 @@
 //! An audit log that an attacker wrote, and names that clients chose.
 //!
 //! Owns: the promises that no record without the key is signed, and that no name breaks a chain.
-//! Never: signs what the fuzzer made as it is.
+//! Never: signs raw fuzzer input.
 //! Invariants: the input is one record, or one name, per line.
 //! Source: docs/audit.md#a-record.
 
@@ -14,7 +14,7 @@ use model::time::Timestamp;
 /// Checks the input as a log, and then writes it into one.
 ///
 /// # Panics
-/// If a promise is broken.
+/// If an invariant is violated.
 pub fn run(data: &[u8]) {
     let Some(key) = SigningKey::from_seed(&[1; 32]) else {
         unreachable!("the seed has 32 bytes");

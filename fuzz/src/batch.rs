@@ -17,7 +17,7 @@ const PAYLOAD_BYTES_MAX: usize = 4 * 1024;
 /// Reads the input as batches, as it is and with the CRC of the first one made right.
 ///
 /// # Panics
-/// If a promise of `model::batch` is broken.
+/// If an invariant of `model::batch` is violated.
 pub fn run(data: &[u8]) {
     read(data);
     if let Some(repaired) = with_right_crc(data) {

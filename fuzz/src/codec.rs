@@ -2,7 +2,7 @@
 //!
 //! Owns: the promises of `model::batch::codec` about arbitrary bytes.
 //! Never: depends on more than `model`, so that its own tests can include this file.
-//! Invariants: no panic; output and its memory stay within the limit; what is compressed comes back.
+//! Invariants: no panic; output and its memory stay within the limit; compression round-trips.
 //! Source: docs/design/runtime.md#limits, docs/design/testing.md#fuzzing.
 
 use model::batch::Compression;
@@ -13,7 +13,7 @@ const LIMIT: usize = 64 * 1024;
 /// The first byte chooses the codec, the rest is decompressed, and also compressed and read back.
 ///
 /// # Panics
-/// If a promise of `model::batch::codec` is broken.
+/// If an invariant of `model::batch::codec` is violated.
 pub fn run(data: &[u8]) {
     let Some((&choice, input)) = data.split_first() else {
         return;

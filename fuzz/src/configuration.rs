@@ -2,7 +2,8 @@
 //!
 //! Owns: the promises of the configuration parser about arbitrary text.
 //! Never: reads a file or the environment.
-//! Invariants: a text is refused with an error that says what, or every key has a value of its type afterwards.
+//! Invariants: a text is refused with a descriptive error, or every key has a value of its type
+//! afterwards.
 //! Source: docs/design/interface.md#conventions.
 
 use crate::config::{KEYS, Origin, Settings};
@@ -10,7 +11,7 @@ use crate::config::{KEYS, Origin, Settings};
 /// Parses the text as a file, then its lines as variables of the environment.
 ///
 /// # Panics
-/// If a promise of the parser is broken.
+/// If an invariant of the parser is violated.
 pub fn run(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else {
         return;

@@ -1,7 +1,7 @@
 //! Records of groups and transactions, as they come out of `__consumer_offsets` and `__transaction_state`.
 //!
 //! Owns: the promises of both coordinators about arbitrary keys and values.
-//! Never: judges what they make of them.
+//! Never: checks the resulting state.
 //! Invariants: no panic while records are replayed, nor when the partition is served, its deadlines pass and it is given up.
 //! Source: docs/design/testing.md#fuzzing; docs/design/kafka.md#classic-groups, docs/design/kafka.md#transactions.
 
@@ -19,7 +19,7 @@ pub(crate) const PARTITION: TopicPartition = TopicPartition {
     topic: TopicId::from_bytes([9; 16]),
     partition: PartitionId::new(0),
 };
-/// Deadlines that are let pass at most: some arm the next one.
+/// The maximum number of deadlines to fire: some arm the next one.
 const DEADLINES: u32 = 64;
 
 /// Every topic has the same id and one partition.
@@ -92,7 +92,7 @@ fn live<G: Guest>(mut host: Host<G>, mut data: &[u8]) {
     host.unload(PARTITION);
 }
 
-/// The next bytes behind their length; what there is if there are fewer.
+/// The next length-prefixed bytes, or the rest of the input if it is shorter.
 pub(crate) fn take<'a>(data: &mut &'a [u8]) -> &'a [u8] {
     let Some((len, rest)) = data.split_first_chunk::<2>() else {
         return std::mem::take(data);

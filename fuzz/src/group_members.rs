@@ -38,7 +38,7 @@ struct Run {
 /// Steps: a byte for the kind, a byte for member and epoch, then bytes behind their length in two bytes.
 ///
 /// # Panics
-/// If a promise of the coordinator is broken.
+/// If an invariant of the coordinator is violated.
 pub fn run(mut data: &[u8]) {
     let mut config = GroupConfig::from(&BrokerConfig::default());
     config.initial_rebalance_delay = Duration::ZERO;

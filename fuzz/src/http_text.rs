@@ -1,4 +1,4 @@
-//! What HTTP clients write into addresses and bodies.
+//! Text from HTTP clients in URLs and bodies.
 //!
 //! Owns: the call of everything in the gateway that reads such text.
 //! Never: opens a socket.
@@ -8,7 +8,7 @@
 /// Reads the input as address, filter, cursor, message and record.
 ///
 /// # Panics
-/// If a promise is broken.
+/// If an invariant is violated.
 pub fn run(data: &[u8]) {
     gateway::foreign::read(data);
 }

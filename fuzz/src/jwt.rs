@@ -12,7 +12,7 @@ const NOW_MS: i64 = 1_000_000;
 /// The input is three lines: a key set, a token, claims.
 ///
 /// # Panics
-/// If a promise is broken.
+/// If an invariant is violated.
 pub fn run(data: &[u8]) {
     let mut lines = data.splitn(3, |byte| *byte == b'\n');
     let [keys, token, claims] = std::array::from_fn(|_| lines.next().unwrap_or_default());

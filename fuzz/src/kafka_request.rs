@@ -10,7 +10,7 @@ use crate::kafka_stream::Connection;
 /// Seed of the answers, then requests: index of an API, version, length (two bytes), body.
 ///
 /// # Panics
-/// If a promise of the session is broken.
+/// If an invariant of the session is violated.
 pub fn run(data: &[u8]) {
     let Some((&seed, mut rest)) = data.split_first() else {
         return;

@@ -25,7 +25,7 @@ const FRAME_BYTES_MAX: usize = 64 * 1024;
 /// The first byte seeds the sizes of the pieces and the answers, the rest is the stream.
 ///
 /// # Panics
-/// If a promise of the session is broken.
+/// If an invariant of the session is violated.
 pub fn run(data: &[u8]) {
     let Some((&seed, stream)) = data.split_first() else {
         return;
@@ -42,7 +42,7 @@ pub fn run(data: &[u8]) {
     connection.finish();
 }
 
-/// Who is connected.
+/// The connection's context.
 pub(crate) fn context() -> ConnectionContext {
     let address = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     ConnectionContext {
@@ -89,7 +89,7 @@ impl Connection {
         }
     }
 
-    /// Bytes arrive; what the session asks for is answered before the next ones.
+    /// Feeds bytes and answers the session's commands.
     pub(crate) fn receive(&mut self, piece: &[u8]) {
         self.received.extend_from_slice(piece);
         self.is_open &= self.session.frame_bytes(&self.received).is_ok();

@@ -1,8 +1,8 @@
 //! Logins: a byte stream to a listener that wants them, and the client's side of SCRAM.
 //!
 //! Owns: the frames around the messages that `sasl` judges.
-//! Never: lets anybody in without a right proof.
-//! Invariants: no panic; no command of a stranger but tokens.
+//! Never: accepts a login without a correct proof.
+//! Invariants: no panic; only login commands before a login.
 //! Source: docs/design/security.md#authentication, docs/design/testing.md#fuzzing.
 
 use api::login::Mechanism;
@@ -21,7 +21,7 @@ const STEPS_MAX: usize = 64;
 /// The input is a stream of a client, and a challenge to one.
 ///
 /// # Panics
-/// If a promise is broken.
+/// If an invariant is violated.
 pub fn run(data: &[u8]) {
     let client = Client::new(Hash::Sha256, "anna", &[7; 24]);
     assert!(

@@ -2,7 +2,7 @@
 //!
 //! Owns: the promises of `broker::metadata::codec` and of the state machine about arbitrary bytes.
 //! Never: judges a result.
-//! Invariants: no panic; what decodes encodes to something that decodes to the same; whatever decodes can be applied.
+//! Invariants: no panic; every decoded value round-trips and can be applied.
 //! Source: docs/design/testing.md#fuzzing.
 
 use broker::metadata::codec::{decode_command, decode_image, encode_command, encode_image};
@@ -12,7 +12,7 @@ use model::ids::MetaIndex;
 /// The first byte chooses between a command and an image, the rest is decoded.
 ///
 /// # Panics
-/// If a promise of `broker::metadata::codec` is broken.
+/// If an invariant of `broker::metadata::codec` is violated.
 pub fn run(data: &[u8]) {
     let Some((choice, input)) = data.split_first() else {
         return;

@@ -10,7 +10,7 @@ use tls::{Certificate, Rules};
 /// The first line holds the rules, and the rest is a certificate as DER.
 ///
 /// # Panics
-/// If a promise is broken.
+/// If an invariant is violated.
 pub fn run(data: &[u8]) {
     let mut parts = data.splitn(2, |byte| *byte == b'\n');
     let rules = Rules::parse(&String::from_utf8_lossy(parts.next().unwrap_or_default()));

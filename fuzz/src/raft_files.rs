@@ -2,7 +2,7 @@
 //!
 //! Owns: the promises of `restore` and the decoders below it about arbitrary bytes.
 //! Never: writes a file.
-//! Invariants: no panic; what a decoder accepts, it encodes to what it accepts again.
+//! Invariants: no panic; every decoded value round-trips.
 //! Source: docs/design/metadata.md#raft, docs/design/testing.md#fuzzing.
 
 use raft_host::hard_state::{HardState, Identity};
@@ -11,7 +11,7 @@ use raft_host::{Files, Snapshot, Write, bootstrap, restore};
 /// The first byte chooses the kind of file, the rest is its contents.
 ///
 /// # Panics
-/// If a promise of `raft_host` is broken.
+/// If an invariant of `raft_host` is violated.
 pub fn run(data: &[u8]) {
     let Some((choice, input)) = data.split_first() else {
         return;

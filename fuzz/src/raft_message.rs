@@ -11,7 +11,8 @@ use raft_host::{Files, HostConfig, RaftHost, Write, bootstrap, restore};
 const NODE: u64 = 1;
 const VOTERS: [u64; 3] = [1, 2, 3];
 
-/// Splits the input into messages, feeds each with its checksum made right, and carries out what follows.
+/// Splits the input into messages, feeds each with its checksum corrected, and does the resulting
+/// work.
 ///
 /// # Panics
 /// If the node panics.

@@ -94,7 +94,7 @@ fn quorum() -> (QuorumView, Vec<BrokerEndpoint>) {
 
 fn login_reply(command: &LoginCommand, fails: bool) -> LoginReply {
     match command {
-        // Where nobody logs in there is no token.
+        // Without logins there are no tokens.
         LoginCommand::Step { .. } => LoginReply::Step(LoginStep::Unavailable),
         LoginCommand::Tokens { .. } => LoginReply::Tokens(Err(api::token::TokenError::WrongLogin)),
         LoginCommand::Users(_) if fails => LoginReply::Users(Vec::new()),

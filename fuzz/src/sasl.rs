@@ -1,4 +1,4 @@
-//! Sequences of SASL messages to the broker's judge of logins.
+//! Sequences of SASL messages to the broker's login logic.
 //!
 //! Owns: a broker with one user, whose password no input can know.
 //! Never: lets a client in.
@@ -23,7 +23,7 @@ const MESSAGES_MAX: usize = 32;
 /// The input is lines. The first byte of a line chooses the mechanism, and the rest is a message.
 ///
 /// # Panics
-/// If a promise is broken.
+/// If an invariant is violated.
 pub fn run(data: &[u8]) {
     let (mut judge, mut open) = (Judge::new(), None);
     let lines = data
@@ -64,7 +64,7 @@ impl Judge {
         }
     }
 
-    /// What the client hears next; jobs and waits are done here.
+    /// The next step that the client sees; jobs and waits are done here.
     pub(crate) fn step(&mut self, mut input: LoginInput) -> LoginStep {
         let deadline = self.now.instant.after(Duration::from_secs(5));
         loop {

@@ -2,7 +2,7 @@
 //!
 //! Owns: the promises of `storage::format` about arbitrary bytes.
 //! Never: touches a disk.
-//! Invariants: no panic; no kind is taken for another; what a header decodes to, it encodes to again.
+//! Invariants: no panic; no kind is taken for another; headers round-trip.
 //! Source: docs/design/storage.md#layout, docs/design/testing.md#fuzzing, docs/design/storage.md#invariants (I11).
 
 use std::hint::black_box;
@@ -21,7 +21,7 @@ use storage::format::{FormatError, Uid, layout};
 /// The first byte chooses how the rest is presented: as it is, sealed, framed, in an envelope, or as a name.
 ///
 /// # Panics
-/// If a promise of `storage::format` is broken.
+/// If an invariant of `storage::format` is violated.
 pub fn run(data: &[u8]) {
     let Some((choice, input)) = data.split_first() else {
         return;

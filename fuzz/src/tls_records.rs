@@ -42,7 +42,7 @@ struct Shell {
 /// is a series of records: content type, length in one byte, content.
 ///
 /// # Panics
-/// If a promise is broken.
+/// If an invariant is violated.
 pub fn run(data: &[u8]) {
     assert!(SIDES.is_some(), "certificates can be made");
     let (Some((factory, client)), [first, rest @ ..]) = (&*SIDES, data) else {

@@ -1,4 +1,4 @@
-//! Work that the broker hands back to a connection because it is too long for a data core.
+//! Work that the broker hands back to a connection because it is too slow for a data core.
 //!
 //! Owns: the queue of such jobs, and the command that each result becomes.
 //! Never: looks into a result.

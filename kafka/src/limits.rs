@@ -23,7 +23,7 @@ pub(crate) const ELEMENT_BYTES: usize = 128;
 /// Bytes that the elements of all lists of one request may count for: 200,000 partitions of topics with the longest names.
 pub(crate) const EXPANDED_BYTES_MAX: usize = 80 * 1024 * 1024;
 
-/// Bytes of one text of a request. Kafka's limit in both regimes: what a 16-bit length can say.
+/// Bytes of one text of a request. Kafka's limit in both encodings is that of a 16-bit length.
 pub(crate) const TEXT_BYTES_MAX: usize = i16::MAX as usize;
 
 /// Topics one CreateTopics may create and resources one DescribeConfigs may describe: each is answered with every
@@ -43,17 +43,18 @@ pub(crate) const IN_FLIGHT_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// another fetch is begun. One response may go over: a fetch has its own bound.
 pub(crate) const READY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Bytes that a byte of a compressed batch may decompress to where records must be looked at, besides the batch's
-/// share of [`INSPECT_BYTES_BASE`]: real data shrinks by less. Bounds what one request can make a core decompress.
+/// The allowed expansion ratio of a compressed batch whose records must be inspected, on top of its
+/// share of [`INSPECT_BYTES_BASE`]. Real data compresses less. This bounds the decompression work
+/// of one request.
 pub(crate) const INSPECT_RATIO_MAX: usize = 64;
 
 /// Bytes that all compressed batches of one request share on top of their own ratio: a single one may have them all.
 pub(crate) const INSPECT_BYTES_BASE: usize = model::limits::DECOMPRESSED_BYTES_MAX;
 
-/// As [`INSPECT_RATIO_MAX`], where a look at the records is worth it but nothing demands it.
+/// Like [`INSPECT_RATIO_MAX`], for an optional inspection.
 pub(crate) const GLANCE_RATIO_MAX: usize = 16;
 
-/// As [`INSPECT_BYTES_BASE`], where nothing demands a look: some milliseconds of a data core.
+/// Like [`INSPECT_BYTES_BASE`], for an optional inspection: a few milliseconds of a data core.
 pub(crate) const GLANCE_BYTES_BASE: usize = 4 * 1024 * 1024;
 
 /// Milliseconds a Fetch may wait for records, whatever the client asks: bounds how long the parked requests of a

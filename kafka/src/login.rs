@@ -41,7 +41,7 @@ const LOGIN_MAX: Duration = Duration::from_secs(10);
 const LOGIN_BYTES_MAX: usize = 64 * 1024;
 /// Requests of one login: four for versions, a handshake, the steps.
 const REQUESTS_MAX: u32 = 8;
-/// First version of the handshake behind which tokens come in requests.
+/// First version of the handshake after which tokens come in requests.
 const FIRST_WITH_REQUESTS: i16 = 1;
 /// First version of `SaslAuthenticate` whose response has the lifetime.
 const FIRST_WITH_LIFETIME: i16 = 1;
@@ -53,7 +53,7 @@ const LIFETIME_MAX: Duration = Duration::from_secs(20 * 86_400);
 const GRACE: Duration = Duration::from_secs(60);
 /// The ticket of every step. No request of the protocol gets this far.
 const TICKET: Ticket = Ticket(u64::MAX);
-/// What a refused client is told, whatever the reason.
+/// The message for every refused login.
 const REFUSED: &str = "authentication failed: wrong user or password";
 /// The same for OAUTHBEARER.
 const TOKEN_REFUSED: &str =
@@ -85,11 +85,12 @@ pub fn login_factory(config: KafkaConfig, mechanisms: Vec<Mechanism>) -> Session
 /// A token that waits for its answer.
 struct Turn {
     mechanism: Mechanism,
-    /// Of its `SaslAuthenticate`. Clients before Kafka 1.0 send raw tokens, behind their length and nothing else.
+    /// The header of its `SaslAuthenticate`. Clients before Kafka 1.0 send raw, length-prefixed
+    /// tokens.
     header: Option<Header>,
 }
 
-/// How far a login or a renewal is.
+/// The stage of a login or renewal.
 enum Stage {
     /// None is under way.
     Idle,
@@ -355,7 +356,7 @@ impl LoginSession {
         principal: Arc<Principal>,
         lifetime: Option<Duration>,
     ) {
-        // A renewal must not wipe out what the connection owes to its quotas.
+        // A renewal must not wipe out the connection's quota debt.
         let renewable_at = if self.login.is_some() {
             now.after(RENEWAL_PAUSE)
         } else {

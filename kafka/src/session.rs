@@ -46,7 +46,7 @@ pub struct KafkaSession {
     slots: Slots,
     kept: Kept,
     reading: Reading,
-    // The last transmission made room that somebody waits for: frames left unread, or a long poll.
+    // The last transmission freed room for unread frames or a waiting long poll.
     is_woken: bool,
     // Reading stops before a SASL request: the login around this session takes it.
     has_login: bool,
@@ -82,14 +82,14 @@ impl KafkaSession {
         }
     }
 
-    /// Whose requests these are from now on.
+    /// Sets the user of later requests.
     pub(crate) fn name_user(&mut self, user: &str) {
         self.context.user = Some(user.into());
         self.kept.tab = Tab::default();
         self.has_login = true;
     }
 
-    /// Sends a frame of the login behind the answers to earlier requests.
+    /// Sends a frame of the login after the answers to earlier requests.
     pub(crate) fn say(&mut self, frame: Bytes) {
         if self.reading == Reading::Open {
             self.slots.push(Slot::Ready(Response::One(frame)));
@@ -189,7 +189,7 @@ impl KafkaSession {
         }
     }
 
-    // A response that says to close is the last one; a fetch parked behind it is called back.
+    // A response that says to close is the last one; a fetch parked behind it is cancelled.
     fn end_behind(&mut self, now: Now, seq: RequestSeq, out: &mut CommandSink) {
         self.reading = Reading::Ended;
         if let Some(poll) = self.slots.polling().filter(|poll| *poll > seq) {
@@ -198,7 +198,7 @@ impl KafkaSession {
         self.slots.drop_after(seq);
     }
 
-    // Ends the connection behind what was asked before.
+    // Closes the connection after the earlier responses.
     fn fail(&mut self, error: SessionError) {
         self.slots.push(Slot::Ready(Response::Close(error)));
         self.reading = Reading::Ended;
@@ -215,7 +215,7 @@ impl KafkaSession {
         }
     }
 
-    // Begins the next long poll if none runs and the client takes what it is sent.
+    // Begins the next long poll if none runs and the client reads its responses.
     #[inline]
     fn begin_polls(&mut self, now: Now, out: &mut CommandSink) {
         if self.slots.has_deferred() {
@@ -239,7 +239,7 @@ impl KafkaSession {
             && self.slots.ready_bytes() < READY_BYTES_MAX
     }
 
-    // Lets the request `seq` do something and files what comes of it.
+    // Runs one step of the request `seq` and stores the result.
     fn drive<F>(&mut self, now: Now, seq: RequestSeq, out: &mut CommandSink, act: F)
     where
         F: FnOnce(&mut dyn Gather, &mut Call<'_>) -> Result<Option<Response>, SessionError>,
@@ -342,7 +342,7 @@ impl Session for KafkaSession {
         self.verdict()
     }
 
-    // Appends end by themselves; parked fetches are called back.
+    // Appends end by themselves; parked fetches are cancelled.
     fn handle_close(&mut self, now: Now, out: &mut CommandSink) {
         self.reading = Reading::Ended;
         if let Some(seq) = self.slots.polling() {

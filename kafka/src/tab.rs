@@ -1,6 +1,6 @@
-//! What a connection owes for its requests.
+//! Quota state of a connection.
 //!
-//! Owns: what its client is charged to; until when it is not read.
+//! Owns: its client's accounts, and the end of its throttle time.
 //! Never: holds back a response: it leaves at once and says how long its client has to wait.
 //! Invariants: while there is no quota nothing is kept here; a response that leaves while the connection waits says so.
 //! Source: docs/design/kafka.md#quotas; KIP-13, KIP-124, KIP-219.
@@ -19,10 +19,10 @@ use crate::frame::{PREFIX_BYTES, Request};
 use crate::gather::{Exchange, Response};
 use crate::versions::ApiKey;
 
-/// Who everybody is who has not logged in.
+/// The user of clients that have not logged in.
 const ANONYMOUS: &str = "ANONYMOUS";
 
-/// The tab of one connection.
+/// The quota state of one connection.
 #[derive(Debug, Default)]
 pub(crate) struct Tab {
     // `None` while there is no quota.
@@ -37,7 +37,7 @@ struct Open {
     accounts: Accounts,
     // Time that is not charged yet.
     worked: Duration,
-    // The next fetch has waited for its turn if it comes then.
+    // A fetch that arrives at this time has served its throttle time.
     fetches_at: Option<Instant>,
     // The answer that is being made has no records because its client is in debt.
     is_put_off: bool,
@@ -92,7 +92,7 @@ impl Tab {
         }));
     }
 
-    /// A response is ready: charges it, and has it say how long its client waits.
+    /// Charges a finished response and writes its throttle time.
     #[inline]
     pub(crate) fn settle(
         &mut self,
@@ -117,7 +117,7 @@ impl Tab {
         };
         let worked = std::mem::take(&mut open.worked);
         let is_put_off = std::mem::take(&mut open.is_put_off);
-        // Who is told nothing is not charged for time.  spec: KIP-124
+        // A request without a response is not charged for time.  spec: KIP-124
         if matches!(response, Response::Silent | Response::Close(_)) {
             return;
         }
@@ -137,7 +137,7 @@ impl Tab {
         }
     }
 
-    /// Has the connection wait so long at least.
+    /// Throttles the connection for at least this long.
     pub(crate) fn wait(&mut self, now: Instant, wait: Duration) {
         if !wait.is_zero() {
             let until = now.after(wait);
@@ -162,15 +162,16 @@ impl Tab {
         self.waits_until.take_if(|until| *until <= now);
     }
 
-    /// The core worked so long for this connection.
+    /// Adds core time spent on this connection.
     pub(crate) fn add_work(&mut self, worked: Duration) {
         if let Some(open) = &mut self.open {
             open.worked = open.worked.saturating_add(worked);
         }
     }
 
-    /// Whether a fetch that begins now gets no records, because its client is in debt for others. Whoever has waited as long
-    /// as he was told gets some, or a busy neighbour on the same quota would have them all.
+    /// Whether a new fetch gets no records because its client is over quota. A client that has
+    /// served its throttle time gets some; otherwise a busy neighbour on the same quota would
+    /// starve it.
     pub(crate) fn puts_off_fetch(&mut self, context: &ConnectionContext, now: Instant) -> bool {
         let Some(open) = self.open.as_deref_mut() else {
             return false;
@@ -203,7 +204,7 @@ impl Tab {
         consumed.map_or(u32::MAX, |bytes| bytes as u32)
     }
 
-    /// What partitions that its requests create or delete are charged to.
+    /// The account for partitions that its requests create or delete.
     pub(crate) fn mutations(&self) -> Option<&Account> {
         self.open.as_ref()?.accounts.mutations.as_ref()
     }
@@ -226,7 +227,7 @@ fn charge(
     wait
 }
 
-/// Counts a wait, if it is one.
+/// Counts a non-zero throttle time.
 pub(crate) fn count(context: &ConnectionContext, account: Option<&Account>, wait: Duration) {
     if let Some(quota) = account.map(|account| account.quota)
         && !wait.is_zero()

@@ -1,8 +1,9 @@
-//! What a connection remembers of a client that sends its metrics.
+//! The telemetry state of a connection.
 //!
 //! Owns: which software the client is, when it asked and sent last, and what it may do now.
 //! Never: looks into metrics, or outlives the connection: a client on a new one begins anew, as in Kafka.
-//! Invariants: one client per connection; memory only for those who name themselves or ask.
+//! Invariants: one client per connection; memory only for clients that name their software or
+//! subscribe.
 //! Source: KIP-511, KIP-714; answers of Apache Kafka 4.4.
 
 use std::time::Duration;
@@ -12,11 +13,12 @@ use model::time::Instant;
 
 use crate::error_map::Code;
 
-/// Bytes of a push that are taken, as it comes.
+/// Maximum bytes of a push, as received.
 pub(crate) const PUSH_BYTES_MAX: usize = 1024 * 1024;
 /// Codecs of Kafka: none, gzip, snappy, lz4, zstd.
 const CODECS: std::ops::RangeInclusive<i8> = 0..=4;
-/// Bytes of the name or the version of a client's software that are remembered; longer ones belong to nobody.
+/// Bytes of the name or the version of a client's software that are remembered; longer ones are
+/// ignored.
 const SOFTWARE_BYTES_MAX: usize = 256;
 
 /// The software of a client.
@@ -28,7 +30,7 @@ pub(crate) struct Software {
     pub(crate) version: String,
 }
 
-/// What a connection knows of its client.
+/// The telemetry state of one client.
 #[derive(Debug, Default)]
 pub(crate) struct Telemetry {
     software: Option<Box<Software>>,
@@ -44,7 +46,7 @@ struct Instance {
     pushed_at: Option<Instant>,
     // It asked since it sent last: its next push comes at a random moment of the interval.
     has_asked: bool,
-    // The last push was refused for what the client can only learn by asking again.
+    // The last push was refused, and the client must fetch its subscription again.
     must_ask: bool,
     is_gone: bool,
 }
@@ -52,11 +54,11 @@ struct Instance {
 /// A push without its metrics.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Push {
-    /// By what the client goes.
+    /// The subscription id that the client uses.
     pub(crate) subscription: i32,
     /// Whether it is the last one.
     pub(crate) is_last: bool,
-    /// How the metrics are packed.
+    /// How the metrics are compressed.
     pub(crate) codec: i8,
     /// Their size.
     pub(crate) bytes: usize,
@@ -79,7 +81,7 @@ impl Telemetry {
         self.software.as_deref().cloned().unwrap_or_default()
     }
 
-    /// The client asks what it is to send; its subscription, or why it is not told.
+    /// Handles a subscription request and returns the subscription id.
     ///
     /// # Errors
     /// It asked or sent a moment ago and nothing changed since.
@@ -99,7 +101,7 @@ impl Telemetry {
     /// The client sends metrics.
     ///
     /// # Errors
-    /// They are not taken.
+    /// The push is refused.
     pub(crate) fn push(
         &mut self,
         now: Instant,
@@ -116,7 +118,7 @@ impl Telemetry {
         outcome
     }
 
-    // Another client, or one that is to send something else, begins anew.
+    // A different client or a changed subscription resets the state.
     fn instance(&mut self, plan: &TelemetryPlan) -> &mut Instance {
         let subscription = subscription(plan);
         let known = self.instance.take();
@@ -163,7 +165,7 @@ impl Instance {
     }
 }
 
-/// The number of what a client is to send: another one as soon as anything about it changes (FNV-1a).
+/// The subscription id: an FNV-1a hash of the plan, so it changes with the plan.
 fn subscription(plan: &TelemetryPlan) -> i32 {
     let interval = plan.interval_ms.to_be_bytes();
     let metrics = plan.metrics.iter().flat_map(|metric| {

@@ -1,20 +1,21 @@
-//! How far the headers of a connection's compressed batches are believed.
+//! Trust in the headers of a connection's compressed batches.
 //!
-//! Owns: which batches are looked into, and what follows from what was found.
-//! Never: refuses anything; a topic that demands a look gets it whatever stands here.
-//! Invariants: a codec is believed only after [`PROOFS`] batches in a row whose records were as their header said, and
-//! one batch in [`SAMPLE`] is looked into all the same.
+//! Owns: the choice of batches to inspect, and the resulting trust.
+//! Never: refuses a batch; skips an inspection that the topic requires.
+//! Invariants: a codec is trusted only after [`PROOFS`] consecutive batches with correct headers,
+//! and one batch in [`SAMPLE`] is still inspected.
 //! Source: ADR-0014.
 
 use api::partition::HeaderFound;
 use model::batch::Compression;
 
-/// Right batches in a row that make a client believed. A client library is right or wrong in all of its batches.
+/// Consecutive correct batches after which a client is trusted. A client library gets all of its
+/// batches right or wrong.
 const PROOFS: u8 = 8;
-/// Of the batches of a believed client, one in so many is looked into.
+/// One in this many batches of a trusted client is inspected.
 const SAMPLE: u8 = 64;
 
-/// What a connection has shown so far.
+/// The trust that a connection has earned.
 #[derive(Debug, Default)]
 pub(crate) struct Trust {
     // Of the codec used last; a client rarely changes it.
@@ -24,7 +25,7 @@ pub(crate) struct Trust {
 }
 
 impl Trust {
-    /// Whether the records of the next batch are to be looked at.
+    /// Whether the next batch should be inspected.
     pub(crate) fn wants_look(&mut self, codec: Compression) -> bool {
         if codec == Compression::None {
             return false;
@@ -43,7 +44,7 @@ impl Trust {
         is_due
     }
 
-    /// Takes note of what became of a batch.
+    /// Records the result of an inspection.
     pub(crate) fn learn(&mut self, header: HeaderFound) {
         match header {
             HeaderFound::Believed => {}

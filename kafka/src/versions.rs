@@ -1,4 +1,4 @@
-//! Which APIs and versions are spoken: one table.
+//! Which APIs and versions are supported: one table.
 //!
 //! Owns: [`TABLE`], the source of `ApiVersions`, of dispatch and of `docs/kafka-compatibility.md`.
 //! Never: lists an API whose semantics are not complete (docs/design/kafka.md#versions).
@@ -129,7 +129,7 @@ pub struct Api {
     pub first_flexible: Option<i16>,
     /// Size of its requests.
     pub frame: FrameClass,
-    /// What a user should know, for the compatibility page.
+    /// A note for the compatibility page.
     pub note: &'static str,
 }
 
@@ -142,7 +142,8 @@ impl Api {
 
     /// Whether the response header of this version has tagged fields.
     ///
-    /// Never for `ApiVersions`: the client does not know yet what is spoken here.  spec: KIP-511
+    /// Never for `ApiVersions`: the client does not know yet which versions are supported.  spec:
+    /// KIP-511
     #[must_use]
     pub fn has_tagged_response_header(&self, version: i16) -> bool {
         self.key != ApiKey::ApiVersions && self.is_flexible(version)

@@ -1,6 +1,6 @@
-//! One whole run: prepare the topic, carry out the load, look into the books, report.
+//! One whole run: prepare the topic, run the load, verify the record counts, report.
 //!
-//! Owns: [`bench()`], what `rapidmq bench` and every scenario call.
+//! Owns: [`bench()`], which `rapidmq bench` and every scenario call.
 //! Never: touches the server's process or files.
 //! Invariants: a report of a produce run has its books, unless nothing is acknowledged or the server is a ruler.
 //! Source: docs/performance-method.md#what-is-measured-and-how.
@@ -18,7 +18,7 @@ use crate::process::Accounting;
 use crate::report::RunReport;
 use crate::setup::{Control, Leaders, LogEnd};
 
-/// Whom to measure.
+/// The server to measure.
 #[derive(Clone, Debug, Default)]
 pub struct Target {
     /// Name for the report.

@@ -1,4 +1,4 @@
-//! Whether what was acknowledged is what the broker holds.
+//! Checks that the broker holds every acknowledged record.
 //!
 //! Owns: [`Books`], comparing acknowledgements with the growth of the logs.
 //! Never: excuses a missing record.
@@ -74,7 +74,7 @@ impl Ends {
     }
 }
 
-/// How acknowledgements compare with what is held.
+/// How acknowledgements compare with the stored records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {

@@ -56,7 +56,7 @@ pub fn wall_ms() -> i64 {
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Waits without looking for anything.
+/// Sleeps.
 pub fn pause(duration: Duration) {
     #[expect(
         clippy::disallowed_methods,

@@ -1,6 +1,6 @@
 //! The verbs of `rapidmq-perf`.
 //!
-//! Owns: translation of arguments into the library's calls; what is printed.
+//! Owns: translation of arguments into the library's calls; the output.
 //! Never: measures anything itself.
 //! Invariants: a scenario that is not reached is printed like one that is.
 //! Source: docs/performance-method.md#what-is-measured-and-how.

@@ -1,4 +1,4 @@
-//! How the two sides of a comparison stand.
+//! The result of comparing two sides.
 //!
 //! Owns: [`Standing`]: medians, ratios.
 //! Never: runs anything.
@@ -14,7 +14,7 @@ use crate::scenario::{Bound, Comparison};
 /// Fewer rounds are only good for seeing that the tools work.
 pub const ROUNDS_MIN: usize = 5;
 
-/// How one comparison stands.
+/// The result of one comparison.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Standing {
     /// Median of ours.
@@ -25,9 +25,9 @@ pub struct Standing {
     pub ratio: f64,
     /// Smallest and largest ratio of a single round.
     pub range: (f64, f64),
-    /// Whether what is to be reached was reached.
+    /// Whether the target was reached.
     pub is_reached: bool,
-    /// What a reader must know.
+    /// Warnings for the reader.
     pub warnings: Vec<String>,
 }
 
@@ -62,7 +62,7 @@ pub fn judge(ours: &[f64], theirs: &[f64], reach: Bound) -> Result<Standing, Ben
     })
 }
 
-/// The value in the middle, or between the two in the middle; `None` of nothing.
+/// The median; `None` without values.
 pub(crate) fn median(values: &[f64]) -> Option<f64> {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);

@@ -1,4 +1,4 @@
-//! Carries out a load: threads, connections, the window, and what was measured around it.
+//! Carries out a load: threads, connections, the window, and the measurements.
 //!
 //! Owns: [`run`], the assignment of partitions to connections and of connections to threads.
 //! Never: decides what a number means; `report` and `books` do.
@@ -31,7 +31,7 @@ use worker::Worker;
 /// Time for opening connections before the warm-up begins.
 const LEAD_NS: Nanos = 20_000_000;
 
-/// What the threads of a run tell each other.
+/// State shared by the threads of a run.
 #[derive(Debug, Default)]
 struct Shared {
     /// Producing threads that still wait for answers.
@@ -52,7 +52,7 @@ pub struct Positions {
     pub positions: Vec<Position>,
 }
 
-/// Something that happens at the edges of the window, in the calling thread.
+/// A hook that the calling thread runs at the start and end of the window.
 pub trait Witness {
     /// The window begins.
     fn window_begins(&mut self);
@@ -69,7 +69,7 @@ impl Witness for NoWitness {
     fn window_ends(&mut self) {}
 }
 
-/// What a run gave.
+/// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
     /// Everything measured by all threads.
@@ -187,7 +187,7 @@ fn watch(
 }
 
 fn window_of(load: &Load, start: Nanos) -> Window {
-    // What there is to catch up with would be read before a warm-up ends.
+    // A catch-up read would consume its backlog during a warm-up.
     let warmup = if load.catch_up {
         0
     } else {

@@ -1,7 +1,7 @@
 //! The machine and the build that a result belongs to.
 //!
 //! Owns: [`Environment`].
-//! Never: fails a run: what is not known is absent.
+//! Never: fails a run: unknown facts are absent.
 //! Invariants: two runs of one build on one machine give the same facts, but for the time.
 //! Source: docs/performance-method.md#what-is-measured-and-how.
 
@@ -42,12 +42,13 @@ pub struct Environment {
     pub is_dirty: Option<bool>,
     /// Version of the generator.
     pub version: String,
-    /// Whether the generator was built without optimisation; such results are no results.
+    /// Whether the generator was built without optimisation; such results are meaningless.
     pub is_debug_build: bool,
 }
 
 impl Environment {
-    /// Looks around; `directory` is where the server keeps its data, if that is on this machine.
+    /// Reads the environment; `directory` is where the server keeps its data, if that is on this
+    /// machine.
     #[must_use]
     pub fn read(directory: Option<&Path>) -> Self {
         let device = directory.and_then(device_stat_path);

@@ -1,4 +1,4 @@
-//! What can go wrong while measuring.
+//! Errors of a measurement.
 //!
 //! Owns: [`BenchError`].
 //! Never: hides a broker's refusal behind a rate of zero.
@@ -16,7 +16,7 @@ pub enum BenchError {
     /// A broker or ruler cannot be reached, or closed the connection.
     #[error("{what}: {source}")]
     Network {
-        /// What was being done.
+        /// The operation.
         what: String,
         /// Why it failed.
         source: io::Error,
@@ -24,13 +24,13 @@ pub enum BenchError {
     /// TLS or the login failed; the error is that of the [`crate::address::Dial`].
     #[error(transparent)]
     Dial(Box<dyn std::error::Error + Send + Sync>),
-    /// The other side sent bytes that are no answer.
+    /// The other side sent bytes that are not a valid response.
     #[error("{0}")]
     Garbage(String),
     /// The broker refused.
     #[error("{what}: error code {code}")]
     Refused {
-        /// What was being done.
+        /// The operation.
         what: String,
         /// Kafka's error code.
         code: i16,
@@ -38,7 +38,7 @@ pub enum BenchError {
     /// A file, directory or process of this machine.
     #[error("{what}: {source}")]
     Local {
-        /// What was being done.
+        /// The operation.
         what: String,
         /// Why it failed.
         source: io::Error,

@@ -2,7 +2,8 @@
 //!
 //! Owns: load over the Kafka protocol, latency histograms, rulers of device and network, scenarios, comparisons.
 //! Never: is part of the broker's data path; nothing of the broker depends on it.
-//! Invariants: latency counts from the intended send time; what was not answered is reported, not left out.
+//! Invariants: latency counts from the intended send time; unanswered requests are reported, not
+//! left out.
 //! Source: docs/performance.md#all-numbers, docs/performance-method.md#what-is-measured-and-how.
 
 pub mod address;

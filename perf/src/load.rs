@@ -78,7 +78,7 @@ pub struct Load {
     pub consumers: usize,
     /// Copies of the stream that are consumed.
     pub fan_out: usize,
-    /// Consumers read what is there instead of waiting for new records; nothing is produced.
+    /// Consumers read existing records instead of waiting for new records; nothing is produced.
     pub catch_up: bool,
     /// Bytes of one fetch answer, at most.
     pub fetch_bytes: usize,

@@ -92,7 +92,7 @@ struct LoadArgs {
 
 #[derive(Debug, Args)]
 struct RulerArgs {
-    /// Which.
+    /// The ruler.
     kind: Kind,
     /// Where durable rulers keep their files.
     #[arg(long)]
@@ -113,7 +113,7 @@ struct DeviceArgs {
     /// Operations in flight.
     #[arg(long, default_value_t = 1)]
     depth: usize,
-    /// What: write, durable (RWF_DSYNC), read.
+    /// Operation: write, durable (RWF_DSYNC), read.
     #[arg(long, default_value = "durable")]
     operation: String,
     /// Seconds.

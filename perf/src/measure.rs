@@ -1,7 +1,7 @@
-//! What one thread of the generator measures.
+//! The measurements of one generator thread.
 //!
 //! Owns: [`Measured`]: histograms, counters, acknowledgements over time.
-//! Never: drops a slow request: what was due and not answered counts with the time it has waited so far.
+//! Never: drops a slow request: an unanswered one counts with the time it has waited so far.
 //! Invariants: only requests whose intended time lies in the window enter the histograms.
 //! Source: docs/performance-method.md#what-is-measured-and-how.
 
@@ -14,7 +14,7 @@ use hdrhistogram::Histogram;
 
 use crate::clock::Nanos;
 
-/// Longest latency that is told apart: an hour.
+/// The upper bound of the latency histograms: one hour.
 const LATENCY_MAX_NS: u64 = 3_600_000_000_000;
 /// Width of one slot of the time series.
 pub const SLOT_NS: Nanos = 100_000_000;
@@ -114,7 +114,7 @@ impl Measured {
         }
     }
 
-    /// Counts what an answer that arrived at `at` acknowledged.
+    /// Counts the records that a response acknowledged at `at`.
     pub fn acknowledged(&mut self, window: Window, at: Nanos, batch: BatchSize) {
         self.acknowledged_all += batch.records;
         if !window.holds(at) {
@@ -184,7 +184,7 @@ pub struct Timing {
     pub sent: Nanos,
 }
 
-/// What one request carries.
+/// The size of one request.
 #[derive(Clone, Copy, Debug)]
 pub struct BatchSize {
     /// Records.

@@ -1,7 +1,7 @@
-//! What the kernel counts: CPU time, memory, device writes, load of others.
+//! Kernel counters: CPU time, memory, device writes, load of others.
 //!
 //! Owns: [`Accounting`], the snapshots around a window; pinning.
-//! Never: guesses: what cannot be read is absent from the report.
+//! Never: guesses: an unreadable counter is absent from the report.
 //! Invariants: both snapshots read the same counters in the same order.
 //! Source: docs/performance-method.md#what-is-measured-and-how; proc(5), Documentation/block/stat.
 
@@ -37,8 +37,8 @@ pub fn pin(cpu: usize) -> Result<(), BenchError> {
         .map_err(|errno| BenchError::local(format!("pinning to CPU {cpu}"))(errno.into()))
 }
 
-/// Has the calling thread, and those it starts, run only while nobody else wants their CPU: what is measured beside them
-/// must wait in the server, not in the client.
+/// Gives the calling thread and its children idle priority. The measured load must queue in the
+/// server, not in the client.
 ///
 /// # Errors
 /// `chrt` (util-linux) is missing or refuses.
@@ -172,7 +172,7 @@ struct Snapshot {
     machine: Option<Machine>,
 }
 
-/// What was used between two moments.
+/// Resource usage between two moments.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Usage {
@@ -180,7 +180,7 @@ pub struct Usage {
     pub server_cpu_ns: Option<u64>,
     /// CPU time of the generator, or of the peer's own client, ns.
     pub client_cpu_ns: Option<u64>,
-    /// What the device did.
+    /// The device's counters.
     pub device: Option<DeviceCounters>,
     /// Share of the machine that neither the server nor the generator used, percent of one CPU.
     pub foreign_cpu_percent: Option<f64>,
@@ -188,7 +188,7 @@ pub struct Usage {
     pub steal_percent: Option<f64>,
     /// Resident memory of the server at the end, KiB.
     pub server_resident_kib: Option<u64>,
-    /// The most it had, KiB.
+    /// Its peak, in KiB.
     pub server_resident_peak_kib: Option<u64>,
 }
 
@@ -213,12 +213,12 @@ impl Accounting {
         }
     }
 
-    /// Takes the process `client` for the one that makes the load, in place of this one.
+    /// Treats the process `client` as the load generator, instead of this one.
     pub fn watch_client(&mut self, client: u32) {
         self.client = Some(client);
     }
 
-    /// What was used in the window.
+    /// The usage during the window.
     #[must_use]
     pub fn usage(self) -> Usage {
         self.usage

@@ -1,7 +1,7 @@
-//! How much a broker bears: its peak in a closed loop, then an open loop at shares of it.
+//! A broker's capacity: its peak in a closed loop, then an open loop at shares of it.
 //!
 //! Owns: [`ramp`], the steps, their lines and their table, [`overload`].
-//! Never: calls a rate reached that was not answered; forgets what was measured when a step fails.
+//! Never: reports an unanswered rate as reached; drops measurements when a step fails.
 //! Invariants: every step has the same load but for its rate; a peak is measured before every rate that is a share of
 //! it, with the same depth.
 //! Source: docs/performance-method.md#what-is-measured-and-how (goodput at twice the capacity).
@@ -18,7 +18,7 @@ use crate::scenario::Bound;
 
 /// Shares of the peak at which the open loop runs.
 pub const SHARES: [f64; 6] = [0.25, 0.5, 0.75, 0.9, 1.0, OVERLOAD];
-/// Share of the peak that is too much.
+/// The overload, as a share of the peak.
 pub const OVERLOAD: f64 = 2.0;
 /// Share of the peak that must still be answered then.
 const GOODPUT: Bound = Bound::AtLeast(0.9);
@@ -34,18 +34,18 @@ pub struct Step {
     pub share: Option<f64>,
     /// Requests per second that were asked for; zero for the closed loop.
     pub asked: f64,
-    /// What came.
+    /// The result.
     pub report: RunReport,
 }
 
 impl Step {
-    /// What it is called.
+    /// The step's name.
     #[must_use]
     pub fn name(&self) -> String {
         name(self.share)
     }
 
-    /// The step in one line, for people who wait for the next.
+    /// The step as a progress line.
     #[must_use]
     pub fn line(&self) -> String {
         let asked = match self.share {
@@ -80,13 +80,13 @@ fn name(share: Option<f64>) -> String {
     })
 }
 
-/// A ramp that broke off, with what was measured until then.
+/// A failed ramp with its completed steps.
 #[derive(Debug, thiserror::Error)]
 #[error("{source}: the step \"{step}\", {} of {planned}, broke off", steps.len() + 1)]
 pub struct Broken {
     /// The steps that ended.
     pub steps: Vec<Step>,
-    /// Steps that were meant to be.
+    /// The number of planned steps.
     pub planned: usize,
     /// Name of the step that did not end.
     pub step: String,
@@ -94,8 +94,8 @@ pub struct Broken {
     pub source: BenchError,
 }
 
-/// Measures the peak and then each share of it; then the peak and [`OVERLOAD`] in turn, until there are so many
-/// `rounds` of these two. Every step is said as soon as it ended.
+/// Measures the peak and then each share of it; then the peak and [`OVERLOAD`] in turn, for
+/// `rounds` rounds. Every step is reported when it ends.
 ///
 /// # Errors
 /// A run fails, or the peak is zero; the steps before it come with the error.
@@ -165,7 +165,7 @@ fn climb(
     Ok(steps)
 }
 
-/// A closed loop in which nothing was answered, and what was said instead.
+/// The error for a closed loop without a successful response.
 fn nothing(report: &RunReport) -> BenchError {
     let refusals: Vec<String> = report
         .refused
@@ -179,7 +179,7 @@ fn nothing(report: &RunReport) -> BenchError {
     BenchError::Wrong(format!("the broker answered nothing{refusals}"))
 }
 
-/// What was answered at [`OVERLOAD`] (ours) beside the peak measured before it (theirs).
+/// The goodput at [`OVERLOAD`] (ours) beside the peak measured before it (theirs).
 ///
 /// # Errors
 /// No step was an overload, or a peak was zero.

@@ -72,13 +72,13 @@ impl Latency {
     }
 }
 
-/// Where a run stands in a comparison, so that a line of results needs no other file to be understood.
+/// A run's position in a comparison, which makes each result line self-contained.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Place {
     /// Title of the scenario.
     pub title: String,
-    /// Both sides, their figures, what is to be reached.
+    /// Both sides, their figures, and the target.
     pub comparison: Comparison,
     /// Which side: 0 is ours, the others count from 1.
     pub side: usize,
@@ -86,11 +86,11 @@ pub struct Place {
     pub round: usize,
 }
 
-/// What a run measured.
+/// The measurements of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct RunReport {
-    /// Who was measured: rapidmq, a ruler, a peer.
+    /// The subject: rapidmq, a ruler, a peer.
     pub target: String,
     /// Scenario, if the run belongs to one.
     pub scenario: Option<String>,
@@ -128,7 +128,7 @@ pub struct RunReport {
     pub refused: BTreeMap<i16, u64>,
     /// Acknowledged against held.
     pub books: Option<Books>,
-    /// What the kernel counted.
+    /// The kernel's counters.
     pub usage: Usage,
     /// CPU of the server per answer, µs.
     pub server_cpu_us_per_request: Option<f64>,
@@ -205,7 +205,7 @@ impl RunReport {
             Some(("end-to-end", part)) => of(&self.end_to_end, part),
             Some(_) | None => None,
         };
-        // What a ruler or a peer's own client states comes first: it has no other.
+        // Prefer the figures that a ruler or a peer's own client reports: such runs have no others.
         self.figures
             .get(name)
             .copied()
@@ -213,7 +213,7 @@ impl RunReport {
             .or_else(of_latency)
     }
 
-    /// What a reader must know before believing the figures.
+    /// Warnings about the figures.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();

@@ -2,7 +2,8 @@
 //!
 //! Owns: [`Subject`], [`Rig`], [`Running`].
 //! Never: ends a process that it did not start; uses a fixed port.
-//! Invariants: a started process is killed and waited for when its `Running` goes, whatever failed in between.
+//! Invariants: a started process is killed and waited for when its `Running` is dropped, whatever
+//! failed in between.
 //! Source: docs/performance-method.md#what-is-measured-and-how, docs/design/testing.md#kafka-as-the-reference.
 
 pub mod drive;
@@ -26,7 +27,7 @@ pub use process::Running;
 /// How long a subject may take until it serves.
 const START_NS: u64 = 120_000_000_000;
 
-/// Somebody to be measured.
+/// A system to measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject {
     /// This broker.
@@ -45,10 +46,10 @@ pub enum Subject {
     Iggy(Mode),
 }
 
-/// What a peer's acknowledgement means.
+/// The durability of a peer's acknowledgements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// What it ships with.
+    /// The peer's default.
     Shipped,
     /// On the device.
     Durable,
@@ -162,7 +163,7 @@ impl Rig {
         running.await_ready(&ready, START_NS)
     }
 
-    /// Whom the generator is to measure.
+    /// The target for the generator.
     #[must_use]
     pub fn target(&self, name: &str, running: &Running) -> Target {
         Target {
@@ -176,7 +177,7 @@ impl Rig {
 
     /// Removes the directory `name`.
     pub fn clean(&self, name: &str) {
-        // Whoever left it there may have removed it already.
+        // It may have been removed already.
         drop(fs::remove_dir_all(self.data.join(name)));
     }
 }

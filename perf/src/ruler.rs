@@ -1,4 +1,4 @@
-//! Rulers: what the machine can do without a broker, seen through the same client.
+//! Rulers: baselines of the machine without a broker, measured through the same client.
 //!
 //! Owns: servers that answer Produce and Fetch with the least possible work, and the measurement of the raw device.
 //! Never: shares code with the broker's shell: a ruler that had its faults would not show them.

@@ -1,6 +1,6 @@
 //! How a broker does under every mix of pattern, record size and number of connections.
 //!
-//! Owns: the patterns, [`Step`], what follows from all steps ([`summary`]), both as table, CSV and page.
+//! Owns: the patterns, [`Step`], their summary ([`summary`]), both as table, CSV and page.
 //! Never: projects from fewer than three loads, or without the error of the fit.
 //! Invariants: every step is a closed loop, so its rate is what was answered.
 //! Source: docs/design/gateway.md#console.
@@ -20,15 +20,15 @@ const REQUEST_BYTES: usize = 512 * 1024;
 /// Loads from which a limit is projected.
 const POINTS_MIN: usize = 3;
 
-/// What clients do.
+/// The clients' behaviour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Pattern {
     /// Each connection sends a record when the one before is acknowledged.
     Steady,
-    /// Each connection has 16 such requests on their way.
+    /// Each connection has 16 such requests in flight.
     Pipeline,
-    /// Each request has up to 100 records, as producers send that linger.
+    /// Each request has up to 100 records, as from a lingering producer.
     Batches,
     /// As steady, and a consumer waits for the records; latency ends there.
     Delivery,
@@ -46,7 +46,7 @@ impl Pattern {
         Self::FanOut,
     ];
 
-    /// As people write it.
+    /// The pattern's name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -58,7 +58,7 @@ impl Pattern {
         }
     }
 
-    /// The load of so many connections with records of so many bytes; the rest is as in `common`.
+    /// The load for this number of connections and record size; the rest comes from `common`.
     #[must_use]
     pub fn load(self, record_bytes: usize, connections: usize, common: &Load) -> Load {
         let load = Load {
@@ -90,10 +90,10 @@ impl Pattern {
     }
 }
 
-/// What one load came to.
+/// The result of one load.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Step {
-    /// What clients did.
+    /// The pattern.
     pub pattern: Pattern,
     /// Bytes of a record's value.
     pub record_bytes: usize,
@@ -105,7 +105,7 @@ pub struct Step {
     pub records_per_second: f64,
     /// Their bytes, in units of 10^6.
     pub megabytes_per_second: f64,
-    /// Half of all records took at most this: to the acknowledgement, or to the consumer if there is one.
+    /// The median latency: to the acknowledgement, or to the consumer if there is one.
     pub p50_seconds: Option<f64>,
     /// 99 of 100.
     pub p99_seconds: Option<f64>,
@@ -137,16 +137,16 @@ impl Step {
     }
 }
 
-/// What all steps of one pattern and size say.
+/// The summary of all steps of one pattern and size.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Row {
-    /// What clients did.
+    /// The pattern.
     pub pattern: Pattern,
     /// Bytes of a record's value.
     pub record_bytes: usize,
     /// Data cores of the broker, if it was started for the run.
     pub cores: Option<usize>,
-    /// Connections at which most was answered.
+    /// The number of connections with the highest throughput.
     pub connections: usize,
     /// Records per second then.
     pub records_per_second: f64,
@@ -154,9 +154,9 @@ pub struct Row {
     pub megabytes_per_second: f64,
     /// Latency then, 99 of 100.
     pub p99_seconds: Option<f64>,
-    /// What more connections would come to at most, if the measured loads go on as they began.
+    /// The projected throughput limit for more connections.
     pub limit_records_per_second: Option<f64>,
-    /// By how much the measured loads miss that curve, the worst of them, percent.
+    /// The largest deviation of a measured load from that curve, in percent.
     pub limit_error_percent: Option<f64>,
     /// The price of the machine divided by the megabytes per second.
     pub price_per_megabyte_per_second: Option<f64>,
@@ -199,8 +199,9 @@ const fn key(step: &Step) -> (Pattern, usize, Option<usize>) {
     (step.pattern, step.record_bytes, step.cores)
 }
 
-/// In a closed loop, n connections are answered n / (a + b n) times a second: a is the time of an answer that waits for
-/// nobody, b what each further one adds. The limit is 1 / b. `None` if the loads are too few, or no limit is in sight.
+/// In a closed loop, n connections are answered n / (a + b n) times a second: a is the time of an
+/// unqueued answer, b the time that each further one adds. The limit is 1 / b. `None` if the loads
+/// are too few, or no limit is in sight.
 fn limit(steps: &[&Step]) -> Option<(f64, f64)> {
     let points: Vec<(f64, f64)> = steps
         .iter()
@@ -222,7 +223,7 @@ fn limit(steps: &[&Step]) -> Option<(f64, f64)> {
         .map(|(x, y)| (x - middle) * (y - height))
         .sum::<f64>()
         / spread;
-    // As many answers for each further connection as before: these loads say nothing about an end.
+    // Throughput still grows linearly, so no limit can be projected.
     if !slope.is_finite() || slope <= 0.0 {
         return None;
     }
@@ -307,7 +308,7 @@ fn text((columns, cells): (Vec<&str>, Vec<Vec<String>>)) -> String {
     table.trim_fmt()
 }
 
-/// One step in one line, for people who wait for the next.
+/// One step as a progress line.
 #[must_use]
 pub fn line(step: &Step) -> String {
     format!(
@@ -340,7 +341,8 @@ pub fn csv(steps: &[Step]) -> String {
     out
 }
 
-/// Both tables as a page that needs nothing else. Every text in it is a number or one of ours, so nothing is escaped.
+/// Both tables as a self-contained page. Every text in it is a number or one of ours, so nothing is
+/// escaped.
 #[must_use]
 pub fn page(steps: &[Step], price: Option<f64>) -> String {
     let mut out = "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\n\

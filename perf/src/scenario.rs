@@ -1,4 +1,4 @@
-//! Scenarios: one file per number of `docs/performance.md`, what is loaded and what is compared with what.
+//! Scenarios: one file per number of `docs/performance.md`, with its load and comparisons.
 //!
 //! Owns: [`Scenario`], reading of `perf/scenarios/*.toml`.
 //! Never: contains a result.
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::BenchError;
 use crate::load::Load;
 
-/// Who makes the load.
+/// The load generator.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Driver {
@@ -54,7 +54,7 @@ pub struct Scenario {
     /// Arguments of `rapidmq serve`, besides directory, listener and ready file.
     #[serde(default)]
     pub serve: Vec<String>,
-    /// Who makes the load.
+    /// The load generator.
     #[serde(default)]
     pub driver: Driver,
     /// Comparisons, in order.
@@ -73,15 +73,15 @@ pub struct Comparison {
     /// The others; their figures are added up. Empty: our figure stands alone.
     #[serde(default)]
     pub them: Vec<Side>,
-    /// What is to be reached.
+    /// The target.
     pub reach: Bound,
-    /// What one dreams of.
+    /// The stretch goal.
     pub dream: Option<Bound>,
-    /// Who makes the load, if not the scenario's driver.
+    /// The load generator, if not the scenario's driver.
     pub driver: Option<Driver>,
 }
 
-/// A subject, what differs in its load, and its figure.
+/// A subject, its load overrides, and its figure.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Side {

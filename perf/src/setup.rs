@@ -1,4 +1,4 @@
-//! What a run needs before and after its load: a topic, the leaders of its partitions, the ends of its logs.
+//! Setup and teardown of a run: a topic, the leaders of its partitions, the ends of its logs.
 //!
 //! Owns: [`Control`], a blocking connection with the full Kafka codec.
 //! Never: is used while the load runs.
@@ -64,10 +64,10 @@ pub fn resolve(address: &str) -> Result<SocketAddr, BenchError> {
         .ok_or_else(|| BenchError::Usage(format!("`{address}` is no address")))
 }
 
-/// Connects with what every connection of the generator has set.
+/// Connects with the generator's socket options.
 ///
 /// # Errors
-/// Nobody listens there.
+/// The connection failed.
 pub fn connect(address: SocketAddr) -> Result<TcpStream, BenchError> {
     let failed = || BenchError::network(format!("connecting to {address}"));
     let stream = TcpStream::connect_timeout(&address, TIMEOUT).map_err(failed())?;

@@ -21,7 +21,7 @@ pub struct Entry {
     pub index: u64,
     /// Term of the leader that proposed it.
     pub term: u64,
-    /// What was proposed; empty for the entry with which a new leader starts its term.
+    /// The proposed data; empty for the entry with which a new leader starts its term.
     pub data: Bytes,
 }
 

@@ -26,9 +26,9 @@ pub enum Write {
     WriteAt {
         /// Name in the directory.
         name: String,
-        /// Where, bytes.
+        /// The byte position.
         position: u64,
-        /// What.
+        /// The data.
         bytes: Bytes,
     },
     /// Put a whole file in place: temporary name, flush, rename, flush of the directory.
@@ -45,7 +45,7 @@ pub enum Write {
     },
 }
 
-/// What is in the directory of the metadata log.
+/// The contents of the metadata log's directory.
 #[derive(Clone, Debug, Default)]
 pub struct Files {
     /// The hard-state slots; `None` if missing.
@@ -56,7 +56,7 @@ pub struct Files {
     pub snapshots: Vec<(u64, Vec<u8>)>,
 }
 
-/// What a name in the directory stands for.
+/// The kind of a file in the directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileKind {
     /// A hard-state slot.
@@ -84,7 +84,7 @@ pub fn snapshot_name(index: u64) -> String {
     format!("snapshot-{index:016x}")
 }
 
-/// What a name stands for; `None` if it is not ours.
+/// Classifies a file name; `None` if it is not ours.
 #[must_use]
 pub fn classify(name: &str) -> Option<FileKind> {
     if name.ends_with(TEMPORARY_SUFFIX) {

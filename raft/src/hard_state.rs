@@ -1,6 +1,6 @@
 //! Term, vote and commit, in two slots.
 //!
-//! Owns: the slot format and which slot holds the truth.
+//! Owns: the slot format and which slot is current.
 //! Never: takes an older slot because the newer one cannot be read: the lost one may hold a vote.
 //! Invariants: slots alternate by the parity of the sequence; a record fits one 512-byte sector, so that a
 //! power cut leaves the old or the new one; both slots exist from the first moment on.
@@ -19,7 +19,7 @@ const VERSION: u8 = 1;
 /// Bytes of the part that is written and checked: one sector.
 const SECTOR_BYTES: usize = 512;
 
-/// Who this node is; a directory of another node or cluster is refused.
+/// The node's identity; a directory of another node or cluster is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// Raft id of this node, not zero.
@@ -28,21 +28,21 @@ pub struct Identity {
     pub cluster: String,
 }
 
-/// What one slot holds.
+/// The contents of one slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HardState {
     /// Rises with every write; its parity names the slot.
     pub sequence: u64,
-    /// Whose it is.
+    /// The node that wrote it.
     pub identity: Identity,
     /// Current term.
     pub term: u64,
-    /// Voted for in this term; zero for nobody.
+    /// The vote in this term; zero for none.
     pub vote: u64,
     /// Entries up to here are committed.
     pub commit: u64,
-    /// Sequence of the last durable group of the log when this was written: the witness that tells a torn
-    /// group from one that was durable and is damaged.
+    /// Sequence of the last durable group of the log when this was written. This durability mark
+    /// distinguishes a torn group from a corrupt one.
     pub log_sequence: u64,
     /// Voters, ascending.
     pub voters: Vec<u64>,
@@ -57,9 +57,9 @@ pub enum HardStateError {
     /// A slot cannot be read; it may be the newer one.
     #[error("hard-state slot {slot} is unreadable: {cause}")]
     Unreadable {
-        /// Which.
+        /// The slot.
         slot: usize,
-        /// How.
+        /// The cause.
         #[source]
         cause: DecodeError,
     },

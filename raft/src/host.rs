@@ -1,7 +1,8 @@
 //! One voter of the metadata quorum, sans I/O.
 //!
 //! Owns: the `raft` crate's node, its durable view, the planning of its writes.
-//! Never: performs I/O; sends, applies or answers anything before what it rests on is durable.
+//! Never: performs I/O; sends, applies or answers anything before the state that it depends on is
+//! durable.
 //! Invariants: one `Ready` at a time, finished by `handle_persisted`; committed entries are handed out only
 //! with or after the hard state that says so; the same inputs and seed give the same outputs.
 //! Source: docs/design/metadata.md#raft, ADR-0006.
@@ -29,7 +30,7 @@ use model::wire::DecodeError;
 /// How a node runs.
 #[derive(Clone, Debug)]
 pub struct HostConfig {
-    /// Who it is.
+    /// The node's identity.
     pub identity: Identity,
     /// Ticks without a leader before an election; the seeded timeout lies in `[ticks, 2 * ticks)`.
     pub election_ticks: usize,
@@ -50,7 +51,7 @@ pub struct Outgoing {
     pub bytes: Bytes,
 }
 
-/// What is to be done, in the order of the fields.
+/// Pending work, to be done in the order of the fields.
 #[derive(Clone, Debug, Default)]
 pub struct Ready {
     /// Send now; a leader replicates while it writes.
@@ -65,7 +66,7 @@ pub struct Ready {
     pub committed: Vec<Entry>,
 }
 
-/// Where a proposal stands in the log. It is committed if the entry at `index` has this term.
+/// A proposal's position in the log. It is committed if the entry at `index` has this term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
     /// Index.
@@ -74,7 +75,7 @@ pub struct Position {
     pub term: u64,
 }
 
-/// One who has the log, as this node knows.
+/// A replica of the log, as this node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Member {
     /// Raft id.
@@ -91,7 +92,7 @@ pub enum ProposeError {
     /// Another node leads, or none.
     #[error("not the leader; the leader is {leader:?}")]
     NotLeader {
-        /// Who leads, if known.
+        /// The leader, if known.
         leader: Option<u64>,
     },
     /// Larger than `limits::ENTRY_BYTES_MAX`.
@@ -108,7 +109,7 @@ pub enum StepError {
     /// The bytes are not a message.
     #[error(transparent)]
     Decode(#[from] DecodeError),
-    /// The sender is no voter, or the message is for somebody else.
+    /// The sender is not a voter, or the message is for another node.
     #[error("message from {from} to {to} does not concern this node")]
     Stranger {
         /// Sender.
@@ -116,7 +117,7 @@ pub enum StepError {
         /// Receiver.
         to: u64,
     },
-    /// The message contradicts what this node knows; the sender is faulty.
+    /// The message contradicts this node's state; the sender is faulty.
     #[error("message contradicts this node's log: {0}")]
     Contradiction(&'static str),
     /// The `raft` crate refused it.
@@ -129,7 +130,7 @@ pub enum StepError {
 #[error("raft configuration: {0}")]
 pub struct HostError(pub String);
 
-/// What `handle_persisted` has to take over.
+/// The state that `handle_persisted` must apply.
 #[derive(Default)]
 struct Unfinished {
     ready: Option<raft::Ready>,
@@ -167,8 +168,8 @@ impl std::fmt::Debug for RaftHost {
 }
 
 impl RaftHost {
-    /// A node that goes on from its files. `restored.writes` are the caller's to carry out first, and
-    /// `restored.snapshot` the caller's to load into the state machine.
+    /// Resumes a node from its files. The caller must first perform `restored.writes` and load
+    /// `restored.snapshot` into the state machine.
     ///
     /// # Errors
     /// The configuration contradicts itself.
@@ -246,7 +247,7 @@ impl RaftHost {
         }
     }
 
-    /// What is to be done next; `None` if nothing.
+    /// The next pending work, if any.
     pub fn poll_ready(&mut self) -> Option<Ready> {
         self.assert_idle();
         if !self.node.has_ready() {
@@ -400,7 +401,7 @@ impl RaftHost {
         self.is_leader() && self.node.raft.commit_to_current_term()
     }
 
-    /// Who leads, if known.
+    /// The leader, if known.
     #[must_use]
     pub fn leader(&self) -> Option<u64> {
         Some(self.node.raft.leader_id).filter(|leader| *leader != 0)
@@ -418,7 +419,7 @@ impl RaftHost {
         self.node.raft.raft_log.committed
     }
 
-    /// Everybody who has the log, by id. Only a leader knows how far the others are; elsewhere they are at zero.
+    /// All replicas, by id. Only a leader knows the others' progress; elsewhere it is zero.
     #[must_use]
     pub fn members(&self) -> Vec<Member> {
         let tracker = self.node.raft.prs();

@@ -39,7 +39,7 @@ pub struct LogFile {
     pub last_index: u64,
 }
 
-/// What the writer was left with by recovery.
+/// The end of the log after recovery.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogEnd {
     /// Files, ascending.

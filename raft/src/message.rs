@@ -154,7 +154,7 @@ fn take_fields(from: &mut Reader<'_>, kind: MessageType) -> Result<eraftpb::Mess
     }
 }
 
-/// Entries follow what the message says is before them, and are of no later term than its sender's.
+/// Checks that the entries follow the message's previous index and are not newer than its term.
 fn check_entries(message: &eraftpb::Message, entries: &[Entry]) -> Result<(), DecodeError> {
     let (Some(first), Some(last)) = (entries.first(), entries.last()) else {
         return Ok(());

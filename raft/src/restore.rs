@@ -1,7 +1,8 @@
 //! From the files of a directory to a node that can run.
 //!
 //! Owns: the first files of a new node, and the verdict on the files of an old one.
-//! Never: repairs: an unreadable voter is dead, because it may have voted or acknowledged what is lost.
+//! Never: repairs: an unreadable voter is dead, because it may have voted or acknowledged entries
+//! that are now lost.
 //! Invariants: everything committed is in the snapshot or in the log without a gap.
 //! Source: docs/design/metadata.md#raft (damage), ADR-0006.
 
@@ -13,7 +14,7 @@ use crate::log::scan::{LogError, scan};
 use crate::snapshot::Snapshot;
 use model::wire::DecodeError;
 
-/// What a node starts from.
+/// The restored state of a node.
 #[derive(Clone, Debug)]
 pub struct Restored {
     /// Term, vote, commit, voters.
@@ -28,11 +29,11 @@ pub struct Restored {
     pub end: LogEnd,
     /// Left-overs to be removed first.
     pub writes: Vec<Write>,
-    /// What the operator should know.
+    /// Notes for the operator.
     pub notes: Vec<Note>,
 }
 
-/// Something that recovery dealt with.
+/// A fault that recovery handled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note {
     /// The last group was cut short by a power failure and was never acknowledged.
@@ -46,7 +47,7 @@ pub enum Note {
     DamagedSnapshot {
         /// File.
         file: String,
-        /// How.
+        /// The cause.
         cause: DecodeError,
     },
 }
@@ -119,7 +120,7 @@ pub fn bootstrap(identity: &Identity, voters: &[u64]) -> Vec<Write> {
 /// Judges the files of a node.
 ///
 /// # Errors
-/// Anything that was durable is missing or unreadable, or the files are not this node's.
+/// Durable data is missing or unreadable, or the files are not this node's.
 pub fn restore(files: &Files, wanted: &Identity) -> Result<Restored, RestoreError> {
     let hard_state = choose(&files.hard_state)?;
     if hard_state.identity != *wanted {

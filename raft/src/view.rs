@@ -47,7 +47,7 @@ impl LogView {
             .map(|entry| entry.term)
     }
 
-    /// Takes durable entries in; later ones replace conflicting earlier ones.
+    /// Appends durable entries; later ones replace conflicting earlier ones.
     pub(crate) fn append(&mut self, entries: Vec<Entry>) {
         let Some(first) = entries.first() else { return };
         let kept = self.position(first.index);

@@ -1,6 +1,6 @@
 //! Simulated Kafka clients: an idempotent producer and a reader, over real frames.
 //!
-//! Owns: requests, retries after a broken connection, sequence numbers, what was acknowledged.
+//! Owns: requests, retries after a broken connection, sequence numbers, acknowledgements.
 //! Never: sees inside the broker.
 //! Invariants: a producer resends unacknowledged batches in order, with the same sequences, as real ones do.
 //! Source: KIP-98, docs/design/kafka.md#idempotence.
@@ -130,13 +130,13 @@ impl Producer {
         }
     }
 
-    /// What the broker acknowledged so far.
+    /// The records acknowledged so far.
     #[must_use]
     pub fn acknowledged(&self) -> &Acknowledged {
         &self.acknowledged
     }
 
-    /// The first thing the broker did that it must not do.
+    /// The broker's first violation.
     #[must_use]
     pub fn finding(&self) -> Option<&str> {
         self.finding.as_deref()
@@ -152,7 +152,7 @@ impl Producer {
         self.queue.is_empty()
     }
 
-    /// Does what there is to do: connect, ask for an identity, take answers, send, resend.
+    /// Takes the next steps: connects, gets an id, reads responses, sends and resends.
     pub fn work(&mut self, world: &mut World, writes: Writes) {
         let connection = match self.connection.filter(|id| world.inbox(*id).is_some()) {
             Some(connection) => connection,
@@ -236,8 +236,8 @@ impl Producer {
                     }
                 }
             }
-            // Not there yet, or not leading yet: the same again. Everything behind it of this partition is
-            // refused as out of order and comes again too.
+            // The partition does not exist or has no leader yet, so retry. Its later batches are
+            // refused as out of order and resent too.
             3 | 5 | 6 | 7 | 45 => {
                 if let Some(batch) = self.queue.get_mut(at) {
                     batch.is_sent = false;
@@ -338,7 +338,7 @@ pub(crate) fn produce_request(name: &str, index: i32, builder: BatchBuilder) -> 
 pub enum Writes {
     /// As many as it may have under way.
     More,
-    /// Only what is unacknowledged.
+    /// Only unacknowledged batches.
     Nothing,
 }
 
@@ -408,19 +408,19 @@ impl Reader {
         &self.newest
     }
 
-    /// What was read: (offset, value), in order.
+    /// The records read: (offset, value), in order.
     #[must_use]
     pub fn records(&self) -> &[(i64, Vec<u8>)] {
         &self.records
     }
 
-    /// The first thing the broker did that it must not do.
+    /// The broker's first violation.
     #[must_use]
     pub fn finding(&self) -> Option<&str> {
         self.finding.as_deref()
     }
 
-    /// Does what there is to do.
+    /// Takes the next steps.
     pub fn work(&mut self, world: &mut World) {
         let connection = match self.connection.filter(|id| world.inbox(*id).is_some()) {
             Some(connection) => connection,

@@ -1,8 +1,8 @@
 //! A simulated member of no group that commits offsets, as simple consumers do.
 //!
-//! Owns: what it tried to commit and what was acknowledged, per partition.
+//! Owns: the attempted and the acknowledged commits of each partition.
 //! Never: has two commits under way, so at most one value per partition is in doubt.
-//! Invariants: the values of one partition only grow; what is fetched in the end lies between the last
+//! Invariants: the values of one partition only grow; the final value lies between the last
 //! acknowledged and the last tried value.
 //! Source: docs/design/kafka.md#classic-groups, docs/design/testing.md#checked-properties (H13, H18).
 
@@ -23,7 +23,7 @@ const COMMIT: ApiVersion = ApiVersion::new(8);
 /// Newest version of OffsetFetch for one group.
 const FETCH: ApiVersion = ApiVersion::new(7);
 
-/// What is being asked.
+/// The request in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Asked {
     Nothing,
@@ -31,7 +31,7 @@ enum Asked {
     Fetch,
 }
 
-/// What is known of one partition's committed offset.
+/// The known bounds of one partition's committed offset.
 #[derive(Clone, Copy, Debug, Default)]
 struct Known {
     acknowledged: i64,
@@ -88,7 +88,7 @@ impl Committer {
         self.is_done
     }
 
-    /// The first thing the broker did that it must not do.
+    /// The broker's first violation.
     #[must_use]
     pub fn finding(&self) -> Option<&str> {
         self.finding.as_deref()

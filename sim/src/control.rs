@@ -39,7 +39,7 @@ impl SimControl {
         Arc::clone(&self.image)
     }
 
-    /// A start: forgets what was volatile, replays the log, registers nothing by itself.
+    /// A start: forgets volatile state, replays the log, registers nothing by itself.
     ///
     /// # Panics
     /// If a committed command does not decode: that is what the simulation looks for.

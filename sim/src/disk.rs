@@ -1,9 +1,9 @@
-//! A disk in virtual time that forgets and tears what was not flushed.
+//! A disk in virtual time that loses and tears unflushed writes.
 //!
-//! Owns: the durable contents, operations on their way, what a crash makes of them.
+//! Owns: the durable contents, operations in flight, and the effect of a crash on them.
 //! Never: loses a write that was reported done, unless it is told to lie.
-//! Invariants: an operation takes effect when it completes; a crash lets each operation on its way happen,
-//! not happen, or (a write, or the creation of a file) happen in part, sector by sector.
+//! Invariants: an operation takes effect when it completes; a crash lets each operation in flight
+//! happen, not happen, or (a write, or the creation of a file) happen in part, sector by sector.
 //! Source: docs/design/storage.md#device-contract, docs/design/testing.md#simulation.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -22,11 +22,11 @@ pub struct SimDisk {
     durable: MemoryDisk,
     cores: BTreeMap<ShardId, Core>,
     writes: u64,
-    /// What the newest completed writes replaced, oldest first, if this disk lies.
+    /// The data that the newest completed writes replaced, oldest first, if this disk lies.
     undo: Option<VecDeque<(String, u64, Vec<u8>)>>,
 }
 
-/// The open files of one core and its operations on their way.
+/// The open files of one core and its operations in flight.
 #[derive(Debug, Default)]
 struct Core {
     io: MemoryIo,
@@ -34,7 +34,7 @@ struct Core {
 }
 
 impl SimDisk {
-    /// What survives a crash right now, for recovery and for looking at.
+    /// The contents that would survive a crash now, for recovery and inspection.
     pub fn durable_mut(&mut self) -> &mut MemoryDisk {
         &mut self.durable
     }
@@ -82,7 +82,7 @@ impl SimDisk {
         Some(core.io.perform(&mut self.durable, io).1)
     }
 
-    /// Power fails: decides the fate of everything on its way.
+    /// Power fails: decides the fate of every operation in flight.
     pub fn crash(&mut self, prng: &mut Prng) {
         for (_, mut core) in std::mem::take(&mut self.cores) {
             for io in core.under_way.into_values() {
@@ -101,14 +101,15 @@ impl SimDisk {
     }
 }
 
-/// What becomes of an operation that a crash meets on its way.
+/// The fate of an operation that is in flight at a crash.
 enum Fate {
     Lost,
     Torn,
     Done,
 }
 
-/// Its own draws, and not those of [`MemoryIo::lose_power`]: with others every seed would be another run.
+/// Uses its own random draws, not those of [`MemoryIo::lose_power`], so that existing seeds keep
+/// their runs.
 fn fate(io: &Io, prng: &mut Prng) -> Fate {
     match io {
         Io::Write { .. } => match prng.below(3) {

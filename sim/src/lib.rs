@@ -1,7 +1,7 @@
 //! The simulated shell: a whole broker of several cores in one thread, from one seed.
 //!
-//! Owns: a virtual clock, a seeded scheduler, a disk that forgets and tears what was not flushed,
-//! a network that delivers when the seed says, clients, and the checks on what they saw.
+//! Owns: a virtual clock, a seeded scheduler, a disk that loses and tears unflushed writes, a
+//! network that delivers when the seed says, clients, and the checks on what they saw.
 //! Never: changes how the product behaves: it runs the unchanged `Shard`, `Store` and Kafka sessions (A7).
 //! Invariants: the same seed gives the same run, compared by the hash of its trace.
 //! Source: docs/design/testing.md#simulation; ARCHITECTURE.md#invariants (A7).

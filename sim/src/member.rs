@@ -22,7 +22,7 @@ use crate::world::World;
 const VERSION: ApiVersion = ApiVersion::new(1);
 /// Time between two heartbeats: short, so that crashes meet rebalances.
 const PAUSE: Duration = Duration::from_millis(10);
-/// One of so many heartbeats is a member's last.
+/// On average a member leaves after this many heartbeats.
 const LIFE: u64 = 30;
 const JOINS: i32 = 0;
 const LEAVES: i32 = -1;
@@ -66,7 +66,7 @@ struct Member {
 type Answer = (i16, i32, Option<Vec<i32>>);
 
 impl Team {
-    /// So many members that read a topic with so many partitions.
+    /// A group of members that read one topic.
     #[must_use]
     pub fn new(protocol: Protocol, members: u32, (topic, partitions): (&'static str, i32)) -> Self {
         let members = (0..members).map(|number| Member {
@@ -89,7 +89,7 @@ impl Team {
         }
     }
 
-    /// The first thing the broker did that it must not do.
+    /// The broker's first violation.
     #[must_use]
     pub fn finding(&self) -> Option<&str> {
         self.finding.as_deref()

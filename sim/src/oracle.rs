@@ -1,6 +1,6 @@
-//! What must hold of a history, whatever happened.
+//! Properties that every history must have.
 //!
-//! Owns: the checks of a producer's acknowledgements against what is read in the end.
+//! Owns: the checks of a producer's acknowledgements against the final read.
 //! Never: looks into the broker.
 //! Invariants: each check names the place where it fails.
 //! Source: docs/design/testing.md#checked-properties (S8, S19, H1 to H4, H9).

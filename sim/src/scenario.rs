@@ -1,7 +1,7 @@
 //! Runs a workload against a world, with crashes, and judges it.
 //!
 //! Owns: producers, the moments of crashes, the final reading.
-//! Never: ends while something acknowledged was not read back.
+//! Never: ends before every acknowledged record has been read back.
 //! Invariants: bounded in virtual time and in steps; a run that does not finish is a failure with its seed.
 //! Source: docs/design/testing.md#simulation (two phases: safety, then liveness).
 
@@ -30,7 +30,7 @@ const COMPACTED: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("delete.re
 /// Virtual time after which a run that has not ended is stuck.
 const STUCK_AFTER: Duration = Duration::from_secs(20);
 
-/// What a run does.
+/// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Scenario {
     /// Everything that is random comes from it.
@@ -51,18 +51,18 @@ pub struct Scenario {
     pub crashes: u32,
     /// Mean virtual time between crashes.
     pub between: Duration,
-    /// Whether the disk keeps its word.
+    /// Whether the disk honours durability.
     pub disk: Honesty,
     /// Bytes that all clients together may write in a second.
     pub rate: Option<Rate>,
 }
 
-/// Whether a disk keeps what it reported durable.
+/// Whether a disk keeps the writes that it reported durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Honesty {
-    /// It does.
+    /// It keeps them.
     Honest,
-    /// A crash takes its newest writes back: what the checks are for.
+    /// A crash loses its newest writes, which the checks must detect.
     Lying,
 }
 
@@ -81,7 +81,7 @@ pub struct Outcome {
     pub compactions: u64,
     /// Records that compaction removed from the compacted topic, at least.
     pub removed: u64,
-    /// Changes of what a member of a group reads.
+    /// Changes of a member's assignment.
     pub reassignments: u64,
     /// Durable writes of the broker.
     pub writes: u64,
@@ -272,7 +272,7 @@ impl Scenario {
     }
 }
 
-/// Everybody who works against one world.
+/// All clients of one world.
 #[derive(Debug)]
 struct Clients {
     producers: Vec<Producer>,

@@ -1,6 +1,7 @@
 //! A simulated transactional producer: records in several partitions and an offset of a group, all or nothing.
 //!
-//! Owns: one transaction after the other, its retries and new beginnings after a broken connection, and what each came to.
+//! Owns: a sequence of transactions, their retries and restarts after a broken connection, and
+//! their outcomes.
 //! Never: has two requests under way, so at most one transaction is in doubt.
 //! Invariants: a committed transaction is read whole and once, an aborted one not at all, and the group's offset is that of the
 //! last committed one.
@@ -33,10 +34,10 @@ const FETCH: ApiVersion = ApiVersion::new(7);
 /// Refusals in a row that no honest run comes near.
 const RETRIES_MAX: u32 = 5_000;
 
-/// What is asked next, or under way.
+/// The next or current request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    /// Somebody looks for the coordinator: its topic is made.
+    /// Look up the coordinator, which creates its topic.
     Find,
     /// A producer begins.
     Init,
@@ -48,13 +49,13 @@ enum Step {
     Offsets,
     /// The end.
     End,
-    /// What the group has in the end.
+    /// Fetch the group's final offset.
     Fetch,
     /// All is known.
     Done,
 }
 
-/// What the producer knows of the end of a transaction.
+/// The outcome of a transaction, as far as the producer knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     /// No commit was ever asked for.
@@ -120,7 +121,7 @@ impl Transactor {
     /// Whether no transaction is open.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        // Whoever begins anew has yet to end what it had left open.
+        // A restarted producer must still end the transaction that it left open.
         matches!(self.step, Step::Find | Step::Rest)
     }
 
@@ -130,13 +131,13 @@ impl Transactor {
         self.step == Step::Done
     }
 
-    /// The first thing the broker did that it must not do.
+    /// The broker's first violation.
     #[must_use]
     pub fn finding(&self) -> Option<&str> {
         self.finding.as_deref()
     }
 
-    /// Does what there is to do.
+    /// Takes the next steps.
     pub fn work(&mut self, world: &mut World, writes: Writes) {
         let connection = self.reconnect(world);
         if self.is_asking {
@@ -167,7 +168,8 @@ impl Transactor {
         self.work(world, Writes::Nothing);
     }
 
-    /// A producer whose connection breaks asks the same again; sometimes it died itself, and a new one begins.
+    /// After a broken connection the producer retries. Sometimes it has died instead, and a new one
+    /// starts.
     fn reconnect(&mut self, world: &mut World) -> ConnectionId {
         if let Some(connection) = self.connection.filter(|id| world.inbox(*id).is_some()) {
             return connection;
@@ -362,7 +364,7 @@ impl Transactor {
                 self.retries = 0;
                 self.go_on();
             }
-            // Not there yet, loading, or the last transaction is still being completed: the same again.
+            // Not there yet, loading, or the last transaction is still being completed, so retry.
             3 | 5 | 6 | 7 | 14 | 15 | 16 | 19 | 51 | 88 => {
                 self.retries += 1;
                 if self.retries > RETRIES_MAX {
@@ -414,7 +416,7 @@ impl Transactor {
         self.finding.get_or_insert(what);
     }
 
-    /// Judges what a reader of committed records found, per partition and in order.
+    /// Checks the records that a reader of committed records found, per partition and in order.
     ///
     /// # Errors
     /// One sentence: what was lost, repeated, torn apart, or visible although it was aborted.
@@ -461,7 +463,7 @@ impl Transactor {
         let what = match (transaction.fate, seen, missing) {
             (Fate::Committed, _, 0) | (Fate::Doubtful, 1.., 0) => return Ok(true),
             (Fate::Aborted | Fate::Doubtful, 0, 1..) => return Ok(false),
-            // Nothing but an offset: the group tells.
+            // The transaction has only an offset, so the group's offset decides.
             (fate, 0, 0) => {
                 let offset = i64::try_from(number + 1).ok();
                 return Ok(fate == Fate::Doubtful && self.offset == offset);

@@ -30,7 +30,7 @@ use crate::disk::SimDisk;
 /// Wall clock at the start of every run, ms: an arbitrary moment, always the same.
 const EPOCH_MS: i64 = 1_700_000_000_000;
 
-/// Something that will happen.
+/// A scheduled event.
 #[derive(Debug)]
 enum Event {
     Io(ShardId, IoId),
@@ -168,10 +168,10 @@ impl World {
         u16::try_from(self.cores.len()).unwrap_or(u16::MAX)
     }
 
-    /// Power fails and comes back: connections break, what was not durable is gone or torn.
+    /// Power fails and comes back: connections break, unflushed data is gone or torn.
     ///
     /// # Errors
-    /// The broker does not start on what the disk holds.
+    /// The broker cannot start from the disk.
     pub fn crash(&mut self) -> Result<(), String> {
         self.note(0xdead);
         self.compacted = self.compactions();
@@ -303,7 +303,7 @@ impl World {
         }
     }
 
-    /// What a client received and has not taken yet; `None` if the connection is gone.
+    /// The bytes that a client received and has not taken yet; `None` if the connection is gone.
     pub fn inbox(&mut self, id: ConnectionId) -> Option<&mut BytesMut> {
         self.connections
             .get_mut(&id)
@@ -375,7 +375,7 @@ impl World {
         }
     }
 
-    /// Limits what each user may write, bytes a second.
+    /// Limits each user's produce rate, in bytes per second.
     pub fn limit(&mut self, rate: Rate) {
         let setting = broker::metadata::QuotaSetting {
             entity: QuotaEntity::User(Whom::Others),
@@ -535,7 +535,7 @@ impl World {
         self.run_session(id, |session, now, received, sink| {
             session.poll_timeout().is_none_or(|due| due > now.instant)
                 || (session.handle_timeout(now, sink).is_ok()
-                    // What it left unread while its client had to wait.
+                    // Feed the bytes left unread while the client was throttled.
                     && session.handle_bytes(now, received, sink).is_ok())
         });
     }

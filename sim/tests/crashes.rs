@@ -110,8 +110,8 @@ fn clients_that_wait_for_their_quota_write_less_and_lose_nothing() {
     );
 }
 
-/// That the runs above can fail: this disk takes back what it reported durable, as a device with a lying
-/// cache does, and nearly every run must notice.
+/// Proves that the runs above can fail. This disk loses writes that it reported durable, and nearly
+/// every run must notice.
 #[test]
 fn a_disk_that_forgets_what_it_reported_durable_is_found_out() {
     let runs = (0..SEEDS).map(|seed| Scenario {

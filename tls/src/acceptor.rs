@@ -64,7 +64,7 @@ pub struct Material<'a> {
     pub revocations: Option<&'a [u8]>,
 }
 
-/// What a listener asks of its clients.
+/// The TLS requirements of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Profile {
     /// No client certificate.

@@ -23,7 +23,7 @@ use crate::{Certificate, Rules, TlsError};
 
 const AUTHORITY: &str = "client authority";
 const LISTS: &str = "revocation list";
-/// Characters of a subject that go into a log line. A stranger chooses them.
+/// Characters of a subject that go into a log line. An unauthenticated client chooses them.
 const SUBJECT_CHARS_MAX: usize = 200;
 
 /// Why a client's certificate was refused.

@@ -17,12 +17,12 @@ use crate::Certificate;
 /// Why certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// A file is not what it should be.
+    /// A file is malformed.
     #[error("{what}: {why}")]
     Unreadable {
-        /// Which one.
+        /// The file.
         what: &'static str,
-        /// What is wrong.
+        /// The reason.
         why: String,
     },
     /// Certificate and key, or the authority, do not fit.
@@ -53,7 +53,7 @@ impl From<rustls::Error> for TlsError {
 /// A certificate with its chain, and its private key, as PEM.
 #[derive(Clone, Copy)]
 pub struct Identity<'a> {
-    /// The certificate first, then whoever signed it.
+    /// The certificate first, then its issuers.
     pub certificate: &'a [u8],
     /// PKCS#8, SEC1 or PKCS#1.
     pub key: &'a [u8],
@@ -111,10 +111,10 @@ pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
 }
 
-/// How a client asks: it believes what `authority` signed, and shows `identity` if the broker wants one.
+/// A client configuration that trusts `authority` and presents `identity` on request.
 ///
 /// # Errors
-/// What was read cannot be used.
+/// The certificates or the key are unusable.
 pub fn client_config(
     authority: &[u8],
     identity: Option<&Identity<'_>>,

@@ -20,7 +20,7 @@ pub const DAYS: u64 = 30;
 
 /// Everything as PEM.
 pub struct Certificates {
-    /// Whom clients and broker believe.
+    /// The authority that clients and broker trust.
     pub authority: String,
     /// The broker's certificate.
     pub server: String,
@@ -67,7 +67,7 @@ impl From<rcgen::Error> for TlsError {
     }
 }
 
-/// Makes new ones: for a broker with these names or addresses, since `now` after 1970.
+/// Creates certificates for a broker with these names or addresses, valid from `now` (since 1970).
 ///
 /// # Errors
 /// A name cannot stand in a certificate.

@@ -46,7 +46,7 @@ pub fn wrap(acceptor: Arc<Acceptor>, profile: Profile, inner: SessionFactory) ->
     })
 }
 
-/// What the connections of one listener share.
+/// State shared by the connections of one listener.
 struct Listener {
     acceptor: Arc<Acceptor>,
     profile: Profile,

@@ -1,7 +1,8 @@
 //! The fields of certificates and revocation lists that rustls does not hand out.
 //!
 //! Owns: [`Certificate`] and the text form of distinguished names.
-//! Never: decides whether a certificate is trusted; panics, for it reads the certificates of strangers.
+//! Never: decides whether a certificate is trusted; panics, because it reads untrusted
+//! certificates.
 //! Invariants: a subject is written as Java writes it, so ACLs from a Kafka cluster name the same users.
 //! Source: RFC 5280 sections 4.1 and 5.1; RFC 2253.
 #![warn(clippy::indexing_slicing)]

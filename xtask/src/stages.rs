@@ -1,6 +1,6 @@
 //! `cargo xtask stages`: which stages a run of `scripts/test` carries out.
 //!
-//! Owns: what each stage looks at, and whose turn it is.
+//! Owns: the paths that each stage covers, and the rotation.
 //! Never: runs a stage; `scripts/test` does.
 //! Invariants: a stage runs if anything it looks at may have changed; where that is not known, everything runs; every stage
 //! has its turn within three successive commits, whatever they change.
@@ -17,14 +17,14 @@ use history::Change;
 /// A third of the stages that a change cannot have touched runs all the same.
 const TURNS: u64 = 3;
 
-/// A stage that need not run every time. What is not here always runs.
+/// A stage that need not run every time. Unlisted stages always run.
 #[derive(Debug)]
 struct Stage {
     /// As `scripts/test` calls it.
     name: &'static str,
     /// Its turn; those of one turn should take about as long as those of another.
     turn: u64,
-    /// Beginnings of the paths it looks at.
+    /// Prefixes of the paths that it covers.
     looks_at: &'static [&'static str],
 }
 
@@ -121,8 +121,8 @@ const STAGES: &[Stage] = &[
     },
 ];
 
-/// What only stages look at that always run, or none does. A change of anything that is neither here nor above, such as
-/// `Cargo.lock` or `scripts/`, may touch every stage.
+/// Paths that no optional stage covers. A change of anything that is neither here nor above, such
+/// as `Cargo.lock` or `scripts/`, may touch every stage.
 const ELSEWHERE: &[&str] = &[
     "ARCHITECTURE.md",
     "CHANGELOG.md",
@@ -138,14 +138,14 @@ const ELSEWHERE: &[&str] = &[
     "tests/wire/",
 ];
 
-/// What runs of [`STAGES`], and what does not.
+/// The [`STAGES`] that run and those that are skipped.
 #[derive(Debug, PartialEq, Eq)]
 struct Choice {
     run: Vec<&'static str>,
     left_out: Vec<&'static str>,
 }
 
-/// Chooses by what changed; `None` if nobody knows.
+/// Chooses by the changed paths; `None` means that they are unknown.
 fn choose(change: Option<&Change>) -> Choice {
     let is_due = |stage: &&Stage| match change {
         Some(change) => {
@@ -168,9 +168,9 @@ fn may_touch(stage: &Stage, path: &str) -> bool {
     is_in(stage.looks_at) || !is_known
 }
 
-/// Answers `arguments`: the stages to run, one a line, for standard output, and what to tell people.
+/// Answers `arguments`: the stages to run, one per line, for standard output, and an explanation.
 ///
-/// `--all` runs everything; `--since COMMIT` says what was tested last.
+/// `--all` runs everything; `--since COMMIT` names the last tested commit.
 pub(crate) fn answer(root: &Path, arguments: &[String]) -> Option<(String, String)> {
     let change = match arguments {
         [] => history::change(root, None),

@@ -18,7 +18,7 @@ use crate::Shape;
 
 const VALUE_BYTES: usize = 1_024;
 
-/// A batch of so many records of 1 KiB.
+/// A batch of this many records of 1 KiB.
 pub(super) fn batch(records: u32, time_ms: i64) -> Result<BytesMut, HotError> {
     let value = [b'x'; VALUE_BYTES];
     let mut builder = BatchBuilder::new(time_ms);
@@ -30,7 +30,7 @@ pub(super) fn batch(records: u32, time_ms: i64) -> Result<BytesMut, HotError> {
     Ok(builder.build())
 }
 
-/// What the batch says of itself.
+/// The batch's parsed header.
 pub(super) fn info(batch: &[u8]) -> Result<BatchInfo, HotError> {
     BatchInfo::parse(batch).map_err(|error| HotError::wrong("parsing a batch")(&error))
 }
@@ -74,7 +74,7 @@ impl Hot for Walk {
     }
 }
 
-/// The outline of compressed records of 16 KiB, and a look at each of them.
+/// The framing check and the full inspection of 16 KiB of compressed records.
 struct Compressed {
     batch: BytesMut,
     info: BatchInfo,

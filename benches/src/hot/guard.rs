@@ -1,7 +1,7 @@
-//! What rights add to one small produce request.
+//! The cost of authorizing one small produce request.
 //!
 //! Owns: the function `guard-produce`: every call that the pump makes to the guard for that request.
-//! Never: counts the first request to a topic, which is judged in full.
+//! Never: counts the first request to a topic, which is authorized in full.
 //! Invariants: the request is allowed by a prefix, among a thousand entries of other users.
 //! Source: ADR-0022.
 

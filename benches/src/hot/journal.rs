@@ -1,4 +1,5 @@
-//! Forming a journal group: what waits in the logs of a store becomes one write, and its end releases it.
+//! Forming a journal group: the pending appends of a store become one write, whose completion
+//! releases them.
 //!
 //! Owns: the functions `journal-group-*`.
 //! Never: goes through the broker; `shard` does.
@@ -47,7 +48,7 @@ struct Group {
     ios: Vec<Io>,
 }
 
-/// One batch of so many records of 1 KiB for each of so many logs becomes one group.
+/// Forms one group from one batch of 1 KiB records per log.
 pub(super) fn group(logs: u32, records: u32) -> Result<Box<dyn Hot>, HotError> {
     let now = start();
     let batch = batches::batch(records, now.wall.as_millis())?;
@@ -80,7 +81,7 @@ pub(super) fn group(logs: u32, records: u32) -> Result<Box<dyn Hot>, HotError> {
 }
 
 impl Group {
-    /// Ends a round and carries out what the store wants; how much that was.
+    /// Ends a round, runs the store's I/O and returns its amount.
     fn round(&mut self) -> Result<usize, HotError> {
         self.store.seal_round(self.now);
         while let Some(io) = self.store.poll_io() {

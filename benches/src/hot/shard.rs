@@ -51,7 +51,7 @@ pub(super) struct Rig {
 }
 
 impl Rig {
-    /// A shard with one topic of so many partitions.
+    /// A shard with one topic of this many partitions.
     pub(super) fn new(
         broker: BrokerConfig,
         partitions: u32,
@@ -264,7 +264,7 @@ struct Spread {
     chosen: Prng,
 }
 
-/// [`SPREAD`] batches of 1 KiB, each to one of so many partitions, are answered together.
+/// [`SPREAD`] batches of 1 KiB, each to one of the partitions, are answered together.
 pub(super) fn spread(partitions: u32) -> Result<Box<dyn Hot>, HotError> {
     Ok(Box::new(Spread {
         appending: Appending::over(partitions, &[])?,

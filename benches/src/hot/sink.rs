@@ -1,9 +1,9 @@
 //! A device that is done with every write at once and keeps nothing.
 //!
 //! Owns: the outcome of each I/O.
-//! Never: holds bytes: what a disk costs must not be counted, and files in memory (`MemoryIo`) would cost more than a large
-//! group. Reads are refused; no function here reads.
-//! Invariants: outcomes are those of a device with room; only what recovery made can be opened.
+//! Never: holds bytes: the disk's cost must not be counted, and files in memory (`MemoryIo`) would
+//! cost more than a large group. Reads are refused; no function here reads.
+//! Invariants: outcomes are those of a device with room; only files from recovery can be opened.
 //! Source: ARCHITECTURE.md#invariants (A3).
 
 use storage::exec::{Disk, MemoryDisk};

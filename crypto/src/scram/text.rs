@@ -2,7 +2,7 @@
 //!
 //! Owns: attributes in their order, names with commas, bytes as letters.
 //! Never: accepts another order than the standard's.
-//! Invariants: a name that is escaped reads as it was.
+//! Invariants: escaped names round-trip.
 //! Source: RFC 5802 section 5.
 
 use base64::Engine as _;
@@ -35,7 +35,7 @@ pub(super) fn escaped(name: &str) -> String {
     name.replace('=', "=3D").replace(',', "=2C")
 }
 
-/// The name behind it; `None` if another character is escaped, or it is empty.
+/// The unescaped name; `None` if another character is escaped, or it is empty.
 pub(super) fn name(text: &str) -> Option<String> {
     let mut parts = text.split('=');
     let mut name = parts.next()?.to_owned();

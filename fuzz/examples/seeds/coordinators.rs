@@ -38,7 +38,7 @@ impl Topics for Catalog {
     }
 }
 
-/// What a coordinator writes when it is asked this.
+/// The records that a coordinator writes for these commands.
 fn written<G: Guest>(mut host: Host<G>, command: G::Command) -> Vec<u8> {
     let partition = TopicPartition {
         topic: TopicId::from_bytes([9; 16]),

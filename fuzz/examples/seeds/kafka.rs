@@ -39,7 +39,7 @@ fn text(value: &'static str) -> StrBytes {
     StrBytes::from_static_str(value)
 }
 
-/// A request that says something, where that takes more than empty lists.
+/// A non-trivial request, for APIs where empty lists are not enough.
 fn filled(key: ApiKey) -> Option<RequestKind> {
     let topic = || TopicName(text("topic"));
     Some(match key {
@@ -391,7 +391,7 @@ pub(crate) fn requests() -> Vec<Seed> {
     seeds
 }
 
-/// Several requests behind each other, as clients send them.
+/// Several requests in sequence, as clients send them.
 pub(crate) fn streams() -> Vec<Seed> {
     let stream = |newest: fn(&Api) -> i16| {
         let mut out = vec![3];

@@ -110,7 +110,8 @@ fn outgoing(host: &mut RaftHost) -> Vec<Outgoing> {
     messages
 }
 
-/// What node 1 hears while node 2 is elected by node 3, proposes and keeps its leadership.
+/// The messages that node 1 receives while node 2 is elected by node 3, proposes and keeps its
+/// leadership.
 pub(crate) fn messages() -> Vec<Seed> {
     let (mut two, mut three) = (node(2), node(3));
     let mut heard = Vec::new();

@@ -1,6 +1,6 @@
 //! `SyncGroup` (14).
 //!
-//! Owns: what a version demands.
+//! Owns: the required fields of each version.
 //! Never: interprets assignment bytes.
 //! Invariants: data that the group keeps is copied out of the receive buffer.
 //! Source: docs/design/kafka.md#classic-groups; KIP-345 (3), KIP-559 (5).
@@ -17,7 +17,7 @@ use crate::error_map;
 use crate::frame::Request;
 use crate::gather::{self, Call, Response, Step};
 
-/// First version whose members say what they think was chosen; they must.
+/// First version in which members must name the chosen protocol.
 const FIRST_WITH_PROTOCOL: i16 = 5;
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {

@@ -1,6 +1,6 @@
-//! `TxnOffsetCommit` (28): offsets that count once a transaction is committed.
+//! `TxnOffsetCommit` (28): offsets that take effect once a transaction is committed.
 //!
-//! Owns: the shape of the request; what versions call a commit that no transaction takes.
+//! Owns: the shape of the request; each version's error for a commit that the transaction rejects.
 //! Never: keeps offsets.
 //! Invariants: one result per partition, in order.
 //! Source: docs/design/kafka.md#transactions; KIP-98, KIP-320 (2), KIP-447 (3), KIP-890 (4, 5), KIP-1319 (6).
@@ -24,7 +24,7 @@ use crate::gather::{self, Call, Refusal, Response, Step};
 
 /// First version whose clients know that a transaction has to be aborted.
 const FIRST_WITH_ABORTABLE: i16 = 4;
-/// First version in which the group gets into the transaction with its first offset.
+/// First version in which the group is added to the transaction with its first offset.
 const FIRST_IMPLICIT: i16 = 5;
 /// First version that names topics by id and an unknown group as such.
 const FIRST_BY_ID: i16 = 6;

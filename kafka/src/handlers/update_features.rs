@@ -1,6 +1,6 @@
 //! `UpdateFeatures` (57).
 //!
-//! Owns: what is wrong with an update, in the order in which Kafka looks.
+//! Owns: validation of an update, in Kafka's order.
 //! Never: changes a level: each feature has one.
 //! Invariants: one update that is refused refuses them all.
 //! Source: docs/design/kafka.md#administration; KIP-584, KIP-778 (1), KIP-1022 (2).
@@ -17,7 +17,7 @@ use crate::features;
 use crate::frame::Request;
 use crate::gather::{Call, Step};
 
-/// Raise, lower, lower although something is lost.
+/// Upgrade, safe downgrade, unsafe downgrade.
 const UPGRADE_TYPES: std::ops::RangeInclusive<i8> = 1..=3;
 /// From this version on there is no result per feature.
 const FIRST_WITHOUT_RESULTS: i16 = 2;

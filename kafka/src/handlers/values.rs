@@ -1,4 +1,4 @@
-//! Wire values as words of the alphabet, and back.
+//! Conversion between wire values and `api` types.
 //!
 //! Owns: the meaning of -1 and of negative indexes, the conversion of texts and ids.
 //! Never: invents a default that a version does not have.
@@ -26,7 +26,7 @@ pub(super) fn named_partition(topic: &StrBytes, index: i32) -> NamedPartition {
     (text(topic), partition(index).unwrap_or(none))
 }
 
-/// A producer in one of its generations; `None` if either number is negative.
+/// A producer id with its epoch; `None` if either number is negative.
 pub(super) fn identity(id: i64, epoch: i16) -> Option<Identity> {
     let id = u64::try_from(id).ok().map(ProducerId::new)?;
     let epoch = u16::try_from(epoch).ok().map(ProducerEpoch::new)?;
@@ -104,12 +104,12 @@ pub(super) fn wire_id(id: TopicId) -> Uuid {
     Uuid::from_bytes(*id.as_bytes())
 }
 
-/// Text of its own memory: commands outlive the receive buffer.
+/// An owned copy of a string: commands outlive the receive buffer.
 pub(super) fn text(value: &StrBytes) -> String {
     value.as_str().to_owned()
 }
 
-/// Optional text of its own memory.
+/// An owned copy of an optional string.
 pub(super) fn optional_text(value: Option<&StrBytes>) -> Option<String> {
     value.map(text)
 }

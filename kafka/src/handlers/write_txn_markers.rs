@@ -1,4 +1,4 @@
-//! `WriteTxnMarkers` (27): how an operator ends a transaction that nobody else ends.
+//! `WriteTxnMarkers` (27): how an operator ends a hanging transaction.
 //!
 //! Owns: the form of request and answer.
 //! Never: used between brokers: those have a protocol of their own.

@@ -1,6 +1,6 @@
 //! Logins, against a broker that knows one user.
 //!
-//! Owns: both forms of tokens, what is refused, what waits.
+//! Owns: both forms of tokens, refusals and delays.
 //! Never: part of the product; does no arithmetic, which `crypto` has tests for.
 //! Invariants: no clocks, no ports.
 //! Source: KIP-43, KIP-152.
@@ -57,7 +57,8 @@ fn welcome(user: &str, address: IpAddr) -> LoginStep {
     }
 }
 
-/// Judges one token: "hello" is challenged, "proof" behind it is anna's, "bert" is his own proof; the rest is wrong.
+/// Checks one token: "hello" is challenged, "proof" after it logs anna in, and "bert" logs bert in.
+/// Any other is wrong.
 fn judge(command: Command) -> Reply {
     let Command::Login(LoginCommand::Step { address, input }) = command else {
         panic!("a token: {command:?}");

@@ -16,9 +16,9 @@ use crate::gather::{Exchange, RequestSeq, Response, Work};
 
 /// A request that is not answered yet.
 pub(super) struct Pending {
-    /// What never changes about it.
+    /// Its fixed attributes.
     pub(super) exchange: Exchange,
-    /// What collects its answer.
+    /// The collector of its response.
     pub(super) work: Work,
     /// Bytes of its frame.
     pub(super) frame_bytes: usize,
@@ -26,7 +26,7 @@ pub(super) struct Pending {
     pub(super) arrived: Instant,
 }
 
-/// How far a request is.
+/// The state of a request.
 pub(super) enum Slot {
     /// Waits for replies.
     Working(Pending),
@@ -39,7 +39,7 @@ pub(super) enum Slot {
 }
 
 impl Slot {
-    /// What is still to be answered.
+    /// The request, if it is unanswered.
     pub(super) fn pending_mut(&mut self) -> Option<&mut Pending> {
         match self {
             Self::Working(pending) | Self::Deferred(pending) | Self::Polling(pending) => {
@@ -57,7 +57,7 @@ impl Slot {
     }
 }
 
-/// What is known of all slots together.
+/// Totals over all slots.
 #[derive(Default)]
 struct Sums {
     in_flight: usize,
@@ -122,7 +122,7 @@ impl Slots {
         self.sums.polling
     }
 
-    /// When the long poll that runs wants to be told of the time.
+    /// The timeout of the running long poll.
     pub(super) fn polling_timeout(&self) -> Option<Instant> {
         match self.queue.get(self.place(self.sums.polling?)?)? {
             Slot::Polling(pending) => pending.work.poll_timeout(),

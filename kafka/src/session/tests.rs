@@ -1,6 +1,6 @@
 //! Connections: frames, order, bounds, endings, garbage.
 //!
-//! Owns: what holds for every API.
+//! Owns: the behaviour common to all APIs.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
 //! Source: docs/design/kafka.md#connections.

@@ -1,6 +1,6 @@
 //! Clients that used up a quota.
 //!
-//! Owns: a till that says what a test wants.
+//! Owns: scripted quota accounting.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
 //! Source: docs/design/kafka.md#quotas, KIP-219.
@@ -24,7 +24,7 @@ use super::*;
 use crate::codec::build;
 use crate::conversation::{Conversation, batch, stored, text};
 
-/// Charges everybody, and has him wait for what it was told.
+/// Charges every client and returns a preset throttle time.
 #[derive(Debug)]
 pub(crate) struct Fixed {
     edition: Cell<u64>,
@@ -89,7 +89,7 @@ impl Fixed {
         })
     }
 
-    /// User and client id of everybody who was charged, in turn.
+    /// User and client id of every charged client, in order.
     pub(crate) fn payers(&self) -> Vec<String> {
         self.asked.borrow().clone()
     }

@@ -20,7 +20,7 @@ pub(super) struct Seat {
     pub(super) task: Task,
 }
 
-/// What a connection is for.
+/// The role of a connection.
 #[derive(Clone, Debug)]
 pub(super) enum Task {
     /// Produces to these partitions in turn; which producer of all it is.

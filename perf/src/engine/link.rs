@@ -2,7 +2,7 @@
 //!
 //! Owns: [`Link`].
 //! Never: knows what the frames say.
-//! Invariants: bytes leave in the order they were queued; what the socket did not take stays queued.
+//! Invariants: bytes leave in the order they were queued; unsent bytes stay queued.
 //! Source: docs/performance-method.md#what-is-measured-and-how.
 
 use std::io::{self, Write};
@@ -91,7 +91,7 @@ impl Link {
         Ok(())
     }
 
-    /// Receives until the poller can see all that is left; whether anything came.
+    /// Receives until only the socket holds more input. Returns whether any arrived.
     pub(super) fn receive(&mut self) -> Result<bool, BenchError> {
         let mut has_come = self.receive_once()?;
         while self.stream.holds_input() {

@@ -1,4 +1,4 @@
-//! What one connection does: produce, consume, or nothing.
+//! The behaviour of one connection: producing, consuming or idle.
 //!
 //! Owns: [`Producer`], [`Consumer`].
 //! Never: blocks or sleeps.
@@ -86,7 +86,7 @@ impl Producer {
         !self.in_flight.is_empty()
     }
 
-    /// Sends what is due. Once the window is over nothing is.
+    /// Sends the due requests. None is due after the window.
     pub(super) fn pump(
         &mut self,
         link: &mut Link,
@@ -99,8 +99,8 @@ impl Producer {
         self.send_due(link, step, measured)
     }
 
-    /// To be called once, at the first look at the clock after the window: sends what fell due between the last look
-    /// and the end. Only the generator's own sleep kept it back; what a full pipeline keeps back stays unsent.
+    /// Call once, right after the window ends. It sends the requests that fell due while the
+    /// generator slept. Requests blocked by a full pipeline stay unsent.
     pub(super) fn last_call(
         &mut self,
         link: &mut Link,
@@ -139,7 +139,7 @@ impl Producer {
             if self.is_answered {
                 self.in_flight.push_back(timing);
             } else {
-                // Nothing comes back: what counts is that the socket took it.
+                // There is no response, so the request counts once the socket accepts it.
                 link.flush()?;
                 measured.acknowledged(step.window, step.now, self.request.size());
                 if link.is_blocked() {
@@ -184,7 +184,7 @@ impl Producer {
         Ok(())
     }
 
-    /// Counts what the end of the run left unanswered or unsent.
+    /// Counts the requests left unanswered or unsent at the end.
     pub(super) fn settle(&mut self, step: Step, measured: &mut Measured) {
         for timing in self.in_flight.drain(..) {
             measured.outstanding(step.window, timing.intended, step.now);

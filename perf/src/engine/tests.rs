@@ -87,7 +87,7 @@ fn refusals_are_counted_and_acknowledge_nothing() {
 
 #[test]
 fn requests_that_are_due_and_cannot_be_sent_count_with_the_time_they_waited() {
-    // The server answers ten and then holds its peace for longer than the window.
+    // The server answers ten and then stays silent for longer than the window.
     let server = Server::start(Behaviour::StallOnce {
         after: 10,
         time: Duration::from_millis(600),

@@ -2,8 +2,8 @@
 //!
 //! Owns: [`Worker`].
 //! Never: shares a connection or a histogram with another thread.
-//! Invariants: the clock is read after waking, before what woke it is looked at; the last stretch before a due
-//! time is polled, so that the generator's own wake-up is not measured.
+//! Invariants: the clock is read after waking, before events are handled; the last stretch before a
+//! due time is polled, so that the generator's own wake-up is not measured.
 //! Source: docs/performance-method.md#what-is-measured-and-how.
 
 use std::cmp::Reverse;
@@ -60,7 +60,7 @@ pub(super) struct Worker<'a> {
     has_ended: bool,
 }
 
-/// What this thread has told the others.
+/// The state that this thread has published.
 #[derive(Default)]
 struct Published {
     fetched: u64,
@@ -224,7 +224,7 @@ impl<'a> Worker<'a> {
         self.pump(index)
     }
 
-    /// Sends what is due on one connection, then arms its next time and its write interest.
+    /// Sends the due requests on one connection, then arms its next time and its write interest.
     fn pump(&mut self, index: usize) -> Result<(), BenchError> {
         let step = self.step();
         let Some(peer) = self.peers.get_mut(index) else {
@@ -239,7 +239,7 @@ impl<'a> Worker<'a> {
             Role::Consumer(consumer) => consumer.pump(&mut peer.link)?,
             Role::Idle => {}
         }
-        // What is due when the window is over is not sent any more.
+        // Requests due after the window are not sent.
         let may_send = !peer.is_armed && step.now < step.window.end;
         if let Some(at) = due.filter(|at| may_send && *at < step.window.end) {
             peer.is_armed = true;

@@ -1,4 +1,4 @@
-//! Results as one page that needs nothing else: no network, no script.
+//! Results as one self-contained page: no network, no script.
 //!
 //! Owns: [`page`]: a table and two plots per comparison.
 //! Never: leaves out a losing comparison, a warning, or a run that does not know where it belongs.
@@ -209,7 +209,8 @@ fn plots(out: &mut String, subjects: &[Subject<'_>]) {
     }
 }
 
-/// The histogram that a side's figure is taken from; the response time if the figure is none of a latency.
+/// The histogram that a side's figure is taken from; the response time if the figure is not a
+/// latency.
 fn histogram<'a>(run: &'a RunReport, figure: &str) -> Option<&'a Latency> {
     match figure.split_once('.') {
         Some(("service", _)) => run.service.as_ref(),
@@ -341,7 +342,7 @@ fn paragraph(out: &mut String, class: &str, text: &str) {
     put(out, format_args!("<p class=\"{class}\">{text}</p>\n"));
 }
 
-/// As many digits as say something.
+/// Formats with significant digits only.
 fn short(value: f64) -> String {
     if value.abs() >= 100.0 {
         format!("{value:.0}")

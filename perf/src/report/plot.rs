@@ -17,10 +17,10 @@ const RIGHT: f64 = 16.0;
 const TOP: f64 = 28.0;
 const BOTTOM: f64 = 44.0;
 
-/// Two points of a curve are at least so far apart in one direction.
+/// Two points of a curve are at least this far apart in one direction.
 const PIXEL: f64 = 0.7;
 
-/// Told apart by people who see colours differently, too; Okabe and Ito's palette.
+/// Okabe and Ito's colour-blind safe palette.
 const COLOURS: &[&str] = &[
     "#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9",
 ];
@@ -33,14 +33,14 @@ pub(super) fn colour(number: usize) -> &'static str {
         .unwrap_or("#000000")
 }
 
-/// One direction of a plot.
+/// One axis of a plot.
 #[derive(Clone, Debug)]
 pub(super) struct Axis {
-    /// What it says, with its unit.
+    /// The label, with its unit.
     pub(super) name: &'static str,
     /// Ends.
     pub(super) range: (f64, f64),
-    /// Marks and what they say.
+    /// Ticks and their labels.
     pub(super) ticks: Vec<(f64, String)>,
 }
 

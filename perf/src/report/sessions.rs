@@ -86,7 +86,7 @@ impl<'a> Session<'a> {
             .collect()
     }
 
-    /// How it stands, over the rounds that all sides carried out; `None` if there is no such round.
+    /// The result over the rounds that all sides carried out; `None` if there is no such round.
     pub(super) fn standing(&self) -> Option<Standing> {
         let last = self.runs.iter().map(|(place, _)| place.round).max()?;
         let (mut ours, mut theirs) = (Vec::new(), Vec::new());

@@ -61,7 +61,7 @@ pub fn run_side(
     Ok(report)
 }
 
-/// Refuses what a peer with a protocol of its own cannot be asked for.
+/// Refuses a run that needs the Kafka protocol for a peer without it.
 fn needs_kafka(subject: Subject, driver: Driver, side: &Side) -> Result<(), BenchError> {
     let is_apart = matches!(subject, Subject::Nats(_) | Subject::Iggy(_));
     let wants_kafka = match driver {
@@ -117,7 +117,7 @@ fn loaded(
     Ok(report)
 }
 
-/// Takes out of a load what a subject does not know.
+/// Removes the settings that a subject does not support from a load.
 fn suit(subject: Subject, load: &mut Load) {
     match subject {
         Subject::Ruler(_) => load.ruler = true,

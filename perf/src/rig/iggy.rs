@@ -30,13 +30,13 @@ use crate::schedule::{float, whole};
 const USER: &str = "iggy";
 const PASSWORD: &str = "iggy";
 const START_NS: Nanos = 60_000_000_000;
-/// What the server says if somebody took its port between its choice and its start: it cannot choose one itself.
+/// The server's message if its port was taken before it started. It cannot choose a port itself.
 const PORT_TAKEN: &str = "Cannot bind to socket";
 const TRIES_MAX: u32 = 3;
 /// Besides three times its load: logging in, sorting of latencies, plots.
 const TOOL_NS: Nanos = 180_000_000_000;
-/// Shortest and longest time of a probe from which the number of batches is computed, s; between them a quarter of the
-/// window: what an empty server takes at first is more than it keeps up.
+/// Shortest and longest time of a probe from which the number of batches is computed, s; between
+/// them a quarter of the window: an empty server's initial rate is not sustainable.
 const PROBE_S: (f64, f64) = (0.5, 3.0);
 /// Each probe is at least twice as long as the one before.
 const PROBES_MAX: u32 = 12;
@@ -79,7 +79,7 @@ fn start_once(rig: &Rig, directory: &Path, data: &Path) -> Result<Running, Bench
     }
     command
         .envs(settings::environment((&tcp, &http), data, rig.server_cpu))
-        // There is no core/server/config.toml there, so what is compiled in holds.
+        // There is no core/server/config.toml there, so the compiled-in defaults apply.
         .current_dir(directory);
     spawn(command, directory)?
         .administered_at(&http)
@@ -295,7 +295,8 @@ fn most_batches(load: &Load) -> u64 {
         .max(1)
 }
 
-/// Aims a little above `times` as many, and grows by bounds: the first runs are too short to be believed.
+/// Aims a little above `times` as many, and grows by bounds: the first runs are too short to be
+/// reliable.
 fn next_probe(batches: u64, times: f64) -> u64 {
     whole(float(batches) * (1.2 * times).clamp(2.0, 32.0))
 }

@@ -30,7 +30,7 @@ pub struct Running {
     log: PathBuf,
 }
 
-/// What a server writes once it serves.
+/// The contents of a server's ready file.
 #[derive(Deserialize)]
 struct Ready {
     kafka: String,

@@ -1,4 +1,4 @@
-//! The cipher alone: what one core can encrypt when it does nothing else.
+//! The cipher alone: the encryption throughput of one core.
 //!
 //! Owns: the ruler for TLS.
 //! Never: protects anything; key and nonce are constants.

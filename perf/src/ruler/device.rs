@@ -18,7 +18,7 @@ use crate::measure::Measured;
 use crate::report::{Latency, RunReport, seconds};
 use crate::schedule::float;
 
-/// What is measured.
+/// The parameters of a measurement.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
     /// Bytes of one operation.

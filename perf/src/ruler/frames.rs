@@ -1,4 +1,4 @@
-//! What a ruler's server needs of the protocol: one field of a request, prepared answers.
+//! The minimal protocol of a ruler's server: one field of a request, prepared answers.
 //!
 //! Owns: [`Request`], the answer to Fetch.
 //! Never: looks into record batches.
@@ -43,7 +43,7 @@ pub struct Answers {
 }
 
 impl Answers {
-    /// `fetch_bytes` is what one Fetch is answered with.
+    /// `fetch_bytes` is the size of each Fetch response.
     ///
     /// # Errors
     /// A batch cannot be built.

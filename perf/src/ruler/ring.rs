@@ -1,6 +1,7 @@
 //! The smallest ring that writes whole blocks.
 //!
-//! Owns: [`WriteRing`] with its file and its memory: the kernel never sees a buffer that somebody else may free.
+//! Owns: [`WriteRing`] with its file and its memory: the kernel never sees a buffer that the ring
+//! does not own.
 //! Never: is used by the product.
 //! Invariants: a slot's memory is not touched between its submission and its completion; dropping waits for all.
 //! Source: docs/performance-method.md#rulers; io_uring_enter(2).
@@ -19,7 +20,7 @@ const SLOTS_MAX: usize = 256;
 /// Mark of the watch among completions.
 const WATCH: u64 = u64::MAX;
 
-/// What a slot's next operation is.
+/// A slot's next operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// Write without a flush.
@@ -30,7 +31,7 @@ pub enum Operation {
     Read,
 }
 
-/// What a completion says.
+/// A completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
     /// The operation of a slot is done.

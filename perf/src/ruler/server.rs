@@ -1,7 +1,7 @@
 //! The blocking rulers: bare echo and bare durable path, one thread per connection.
 //!
 //! Owns: [`Prepared`] and the choice of [`Kind`].
-//! Never: batches, waits for company or polls: it is the simplest server that keeps its word.
+//! Never: batches, lingers or polls: it is the simplest correct server.
 //! Invariants: one answer per request, in order.
 //! Source: docs/performance-method.md#rulers (bare echo, bare durable path).
 
@@ -152,7 +152,7 @@ impl Log {
         }
         let (room, _) = memory.bytes_mut().split_at_mut(bytes.len());
         room.copy_from_slice(bytes);
-        // Each request goes after the one before it, whoever sent that; past the end the file begins again.
+        // Requests of all connections are appended in order; the file wraps at its end.
         let lap = self.file.len() - REQUEST_BYTES_MAX as u64;
         let at = self.next.fetch_add(len as u64, Ordering::Relaxed) % lap;
         let at = at / BLOCK as u64 * BLOCK as u64;

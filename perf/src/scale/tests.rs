@@ -1,4 +1,4 @@
-//! What follows from measured loads.
+//! Tests of summaries and projections.
 //!
 //! Owns: tests of the patterns, of the projection and of each form.
 //! Never: measures.

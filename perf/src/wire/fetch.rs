@@ -19,7 +19,7 @@ use crate::load::{Load, STAMP_BYTES};
 const KEY: i16 = 1;
 const VERSION: i16 = 11;
 
-/// A partition and where its consumer stands.
+/// A partition and its consumer's position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
     /// Partition.
@@ -40,14 +40,14 @@ pub struct Fetch {
     reading: Reading,
 }
 
-/// What is done with the records of an answer.
+/// How the records of a response are processed.
 #[derive(Clone, Copy, Debug)]
 struct Reading {
     stamps: bool,
     verify: bool,
 }
 
-/// What one answer brought.
+/// The contents of one response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Fetched {
     /// Records.
@@ -107,7 +107,7 @@ impl Fetch {
             .all(|position| position.offset >= position.until)
     }
 
-    /// The frame that asks for what comes next.
+    /// The frame of the next fetch.
     pub fn frame(&mut self, correlation: i32) -> &[u8] {
         patch(&mut self.frame, CORRELATION_AT, &correlation.to_be_bytes());
         for (at, position) in self.offsets_at.iter().zip(&self.positions) {
@@ -123,7 +123,7 @@ impl Fetch {
     /// Reads an answer without its length prefix; `stamp` is called with the time that a record carries.
     ///
     /// # Errors
-    /// The broker refused, or sent what is no answer.
+    /// The broker refused, or sent an invalid response.
     pub fn read(
         &mut self,
         frame: &[u8],

@@ -75,7 +75,7 @@ impl Produce {
         Ok(prepared)
     }
 
-    /// What one request carries.
+    /// The size of one request.
     #[must_use]
     pub const fn size(&self) -> BatchSize {
         self.size
@@ -161,7 +161,7 @@ fn stamp_positions(batch: &[u8]) -> Result<Vec<usize>, BenchError> {
     Ok(positions)
 }
 
-/// What the broker answered to one request.
+/// The broker's response to one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Acknowledgement {
     /// Correlation id of the request.

@@ -41,7 +41,7 @@ impl RaftHost {
             return Err(StepError::Stranger { from, to });
         }
         if message.term < self.term() {
-            // Old news; the crate answers or drops it without looking further.
+            // A stale message; the crate answers or drops it without looking further.
             return Ok(());
         }
         self.check_log(message)

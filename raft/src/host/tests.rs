@@ -70,7 +70,7 @@ impl Node {
         }
     }
 
-    /// The process dies; what is on the disk is all that is left.
+    /// The process dies; only the disk survives.
     pub(super) fn restarted(self) -> Self {
         Self::start(self.id, self.disk, self.snapshot_entries, self.starts + 1)
     }
@@ -79,7 +79,7 @@ impl Node {
         self.host.propose(Bytes::copy_from_slice(data.as_bytes()))
     }
 
-    /// Carries out everything that is to be done; gives what is to be sent.
+    /// Does all pending work and returns the outgoing messages.
     pub(super) fn drain(&mut self) -> Vec<Outgoing> {
         let mut sent = Vec::new();
         while let Some(ready) = self.host.poll_ready() {
@@ -104,7 +104,7 @@ impl Node {
         sent
     }
 
-    /// What was applied, without the empty entries of new leaders.
+    /// The applied values, without the empty entries of new leaders.
     pub(super) fn values(&self) -> Vec<String> {
         let all = self.applied.values().filter(|data| !data.is_empty());
         all.map(|data| String::from_utf8(data.to_vec()).unwrap())
@@ -139,7 +139,7 @@ fn decode_state(bytes: &[u8]) -> BTreeMap<u64, Bytes> {
     applied
 }
 
-/// Shorthand for what a refusal says.
+/// Shorthand for the text of a refusal.
 pub(super) trait StepErrorText {
     fn is_stranger(&self) -> bool;
 }

@@ -1,7 +1,7 @@
 //! Bytes of a log file's header and of a group.
 //!
 //! Owns: the two layouts.
-//! Never: decides whether damage is torn or rotten; `scan` does.
+//! Never: decides whether damage is torn or corrupt; `scan` does.
 //! Invariants: header and payload have their own checksums; padding is zero and checked.
 //! Source: docs/design/storage.md#layout.
 
@@ -101,7 +101,7 @@ impl FileHeader {
     }
 }
 
-/// What a group says of itself besides its lengths and checksums.
+/// The fields of a group header, without lengths and checksums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupHeader {
     /// Unique id of its file.

@@ -15,7 +15,7 @@ use crate::files::log_name;
 use crate::limits::LOG_FILES_RESTORE_MAX;
 use model::wire::DecodeError;
 
-/// What the log holds.
+/// The contents of the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scanned {
     /// Entries in index order, without gaps, conflicts resolved in favour of the later group.
@@ -38,9 +38,9 @@ pub enum LogError {
     Damaged {
         /// File name.
         file: String,
-        /// Where.
+        /// The byte position.
         position: u64,
-        /// How.
+        /// The cause.
         #[source]
         cause: DecodeError,
     },
@@ -66,7 +66,7 @@ pub enum LogError {
 /// Reads all files, ascending by number. `known_sequence` is the last group the hard state knows.
 ///
 /// # Errors
-/// Something that was durable is missing or unreadable.
+/// Durable data is missing or unreadable.
 pub fn scan(files: &[(u64, Vec<u8>)], known_sequence: u64) -> Result<Scanned, LogError> {
     if files.len() > LOG_FILES_RESTORE_MAX {
         return Err(LogError::TooManyFiles(files.len()));
@@ -201,7 +201,8 @@ fn read_group(bytes: &[u8], uid: u64, sequence: u64) -> Result<Group, DecodeErro
     }
 }
 
-/// Groups are written one after the other, each durable before the next: a later one proves the bad one.
+/// Groups are written one after the other, each durable before the next: a later one proves that
+/// the bad one was durable.
 fn has_later_group(bytes: &[u8], uid: u64, sequence: u64) -> bool {
     bytes.chunks(BLOCK_BYTES).skip(1).any(|block| {
         GroupHeader::decode(block)
@@ -209,8 +210,8 @@ fn has_later_group(bytes: &[u8], uid: u64, sequence: u64) -> bool {
     })
 }
 
-/// A later group that begins inside the log replaces what was there; one that begins beyond it follows a
-/// snapshot that was installed in between.
+/// A later group that begins inside the log replaces the entries from there on; one that begins
+/// beyond it follows a snapshot that was installed in between.
 fn merge(entries: &mut Vec<Entry>, group: Vec<Entry>) {
     let first = group.first().map_or(0, |entry| entry.index);
     let is_beyond = entries.last().is_some_and(|last| first > last.index + 1);

@@ -1,7 +1,7 @@
 //! How many events the kernel was told of.
 //!
 //! Owns: the number that a flush takes as its bound.
-//! Never: lets anybody see an answer whose event it does not count yet.
+//! Never: sends an answer before its event is counted.
 //! Invariants: a request that an answer caused finds the answered event counted.
 //! Source: docs/design/testing.md#crashes-and-power-cuts.
 

@@ -2,8 +2,8 @@
 //!
 //! Owns: the order of events, and what a flush covers.
 //! Never: answers a write or flush before it is recorded.
-//! Invariants: a flush covers the events that were answered before it arrived, and nothing else: what was
-//! still on its way then may be lost.
+//! Invariants: a flush covers the events that were answered before it arrived, and nothing else:
+//! writes still in flight then may be lost.
 //! Source: docs/design/storage.md#device-contract, docs/design/testing.md#crashes-and-power-cuts.
 
 use std::collections::VecDeque;
@@ -28,18 +28,18 @@ const IDLE: Duration = Duration::from_secs(3600);
 pub(crate) enum Job {
     /// Write bytes.
     Write {
-        /// Where.
+        /// The byte offset.
         offset: u64,
-        /// What.
+        /// The data.
         data: Vec<u8>,
         /// Answer.
         reply: ReplyWrite,
     },
     /// Read bytes.
     Read {
-        /// Where.
+        /// The byte offset.
         offset: u64,
-        /// How many.
+        /// The length.
         len: usize,
         /// Answer.
         reply: ReplyData,
@@ -53,7 +53,7 @@ pub(crate) enum Job {
     },
     /// From the control socket.
     Command {
-        /// What to do.
+        /// The command.
         command: Command,
         /// Where the answer goes.
         answer: Sender<String>,
@@ -210,7 +210,7 @@ impl Disk {
             Command::Fault(fault) => self.faults.apply(fault, Instant::now()),
         }
         let text = format!("{} {}", self.recorder.count(), self.faults.struck());
-        // The driver may have hung up; that is its affair.
+        // The driver may have disconnected.
         drop(answer.send(text));
         Ok(())
     }

@@ -35,15 +35,15 @@ pub(crate) enum Command {
 /// A fault to begin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// `fail read|write|flush COUNT`: the next so many requests of the kind end with EIO.
+    /// `fail read|write|flush COUNT`: the next COUNT requests of the kind end with EIO.
     Fail(IoKind, u64),
-    /// `stall MILLISECONDS`: nothing is answered for so long.
+    /// `stall MILLISECONDS`: nothing is answered for this long.
     Stall(Duration),
-    /// `delay MICROSECONDS`: every flush takes so long; writes go on meanwhile.
+    /// `delay MICROSECONDS`: every flush takes this long; writes go on meanwhile.
     Delay(Duration),
     /// `lie on`: flushes are answered and not done.
     Lie,
-    /// `heal`: no more faults; what a delay set stays.
+    /// `heal`: no more faults; a delay stays.
     Heal,
 }
 

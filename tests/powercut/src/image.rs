@@ -1,7 +1,7 @@
-//! Crash images: what the medium may hold after the power went at some event.
+//! Crash images: the possible contents of the medium after a power cut at some event.
 //!
 //! Owns: the ways in which unflushed writes survive.
-//! Never: touches what a flush covered.
+//! Never: touches writes that a flush covered.
 //! Invariants: the image is a function of recording, number of events and seed.
 //! Source: docs/design/storage.md#device-contract, docs/design/testing.md#crashes-and-power-cuts.
 
@@ -18,13 +18,13 @@ use std::path::Path;
 use crate::random::Random;
 use crate::recording::{Event, Recording, What};
 
-/// What a disk writes atomically, bytes.
+/// The unit of atomic writes, in bytes.
 const SECTOR: usize = 512;
 
 /// The base is copied in pieces of this size, bytes.
 const CHUNK: u64 = 1 << 20;
 
-/// What became of the writes that no flush covered.
+/// The fate of the writes that no flush covered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
     /// All survived.
@@ -83,7 +83,7 @@ pub(crate) struct Survivor {
     pub(crate) sectors: Vec<bool>,
 }
 
-/// Decides by the seed what survives of `pending`, in the order in which it is applied.
+/// Decides by the seed which of `pending` survive, in the order in which they are applied.
 pub(crate) fn decide(pending: &[(usize, usize)], seed: u64) -> (Fate, Vec<Survivor>) {
     let mut random = Random::new(seed);
     let fate = Fate::ALL[random.index(Fate::ALL.len())];
@@ -150,7 +150,7 @@ fn torn((event, sectors): &(usize, usize), random: &mut Random) -> Survivor {
     }
 }
 
-/// What was made.
+/// A description of the image.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Made {
     /// Events below this one are durable.
@@ -159,7 +159,7 @@ pub(crate) struct Made {
     pub(crate) pending: usize,
     /// How many of them survived, at least in part.
     pub(crate) survivors: usize,
-    /// In which way.
+    /// The fate of the unflushed writes.
     pub(crate) fate: Fate,
 }
 

@@ -2,8 +2,9 @@
 //!
 //! Owns: the bytes of the file, one header of 32 bytes and the payload per event.
 //! Never: drops or merges events.
-//! Invariants: event numbers are dense from 0; the position file holds the number of events recorded, and is
-//! raised before the event is answered, so whoever saw an answer finds its event below the position.
+//! Invariants: event numbers are dense from 0; the position file holds the number of events
+//! recorded, and is raised before the event is answered, so a client that saw an answer finds its
+//! event below the position.
 //! Source: docs/design/testing.md#crashes-and-power-cuts.
 
 use std::fs::File;
@@ -17,12 +18,12 @@ const HEADER_BYTES: usize = 32;
 /// Longest payload of an event, bytes; the kernel sends at most 1 MiB at once.
 const PAYLOAD_BYTES_MAX: u64 = 16 << 20;
 
-/// What happened.
+/// The kind of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum What {
     /// Bytes were written at an offset of the disk; in the cache of the disk only.
     Write {
-        /// Where.
+        /// The byte offset.
         offset: u64,
     },
     /// All events below `covered` are durable from here on.
@@ -39,7 +40,7 @@ pub(crate) enum What {
 /// One event with the place of its payload in the recording.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Event {
-    /// What happened.
+    /// The kind of the event.
     pub(crate) what: What,
     /// Where the payload starts in the file.
     pub(crate) payload_at: u64,

@@ -14,7 +14,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::Builder;
 
-/// What needs room.
+/// The operation that needs space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Need {
     /// A new name.
@@ -48,7 +48,7 @@ impl Command {
     }
 }
 
-/// What there is room for.
+/// The simulated out-of-space state.
 #[derive(Debug, Default)]
 pub(crate) struct Room {
     full: Option<(Need, String)>,
@@ -76,7 +76,7 @@ impl Room {
     }
 }
 
-/// Whether `path` is as `pattern` says, in which `*` stands for anything, slashes included.
+/// Whether `path` matches `pattern`, where `*` matches anything, including slashes.
 fn matches(pattern: &str, path: &str) -> bool {
     let Some((front, rest)) = pattern.split_once('*') else {
         return pattern == path;
@@ -99,7 +99,7 @@ pub(crate) fn listen(socket: &Path, room: Arc<Mutex<Room>>) -> io::Result<()> {
         .spawn(move || {
             for stream in listener.incoming() {
                 let Ok(stream) = stream else { return };
-                // One driver at a time; a connection that breaks is its own affair.
+                // One driver at a time; a broken connection is ignored.
                 drop(converse(stream, &room));
             }
         })

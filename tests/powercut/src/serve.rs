@@ -33,7 +33,7 @@ const TTL: Duration = Duration::from_secs(3600);
 /// Largest request of the kernel, bytes.
 const REQUEST_BYTES_MAX: u32 = 1 << 20;
 
-/// Where everything is.
+/// The paths of the served disk.
 #[derive(Debug)]
 pub(crate) struct Serve {
     /// File that holds the contents; made with `size` bytes if missing.
@@ -99,7 +99,7 @@ pub(crate) fn run(serve: &Serve) -> io::Result<()> {
 fn listen(listener: &UnixListener, jobs: &Sender<Job>) {
     for stream in listener.incoming() {
         let Ok(stream) = stream else { return };
-        // One driver at a time; a connection that breaks is its own affair.
+        // One driver at a time; a broken connection is ignored.
         drop(converse(stream, jobs));
     }
 }

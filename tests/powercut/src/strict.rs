@@ -355,7 +355,7 @@ impl Filesystem for Strict {
         }
     }
 
-    /// Reserving is only asking: what was reserved is not remembered.
+    /// Only checks for space; the reservation is not remembered.
     fn fallocate(
         &self,
         _: &Request,

@@ -1,4 +1,4 @@
-//! Crash images of a strict file system: it keeps what was synced, and owes nothing else.
+//! Crash images of a strict file system: only synced changes are guaranteed to survive.
 //!
 //! Owns: which changes survive.
 //! Never: loses a change that a sync of its own file or directory covered.
@@ -117,7 +117,7 @@ fn survive(ops: &[Op], durable: &[bool], seed: u64) -> (Tree, usize, usize) {
                 tear(&mut tree, (*inode, *offset), data, &mut random);
             }
             _ if survives => tree.apply(op),
-            // The object exists; only nobody finds it by this name.
+            // The object exists, but not under this name.
             Op::MakeDirectory(_, inode) => tree.add(*inode, Node::Directory(Default::default())),
             Op::Create(_, inode) => tree.add(*inode, Node::File(Vec::new())),
             _ => {}

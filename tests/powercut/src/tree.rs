@@ -26,7 +26,7 @@ pub(crate) enum Op {
     Write(u64, u64, Vec<u8>),
     /// A file gets a length.
     Resize(u64, u64),
-    /// What was written to a file is durable.
+    /// A file's data is durable.
     SyncFile(u64),
     /// The names in a directory are durable.
     SyncDirectory(u64),
@@ -145,7 +145,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// What an inode is.
+/// The contents of an inode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Node {
     /// Names and their inodes.

@@ -59,7 +59,7 @@ impl Handshake {
         }
     }
 
-    /// Takes what was received, and gives a job if there is something to compute.
+    /// Consumes received bytes and returns a job if there is work to do.
     pub(super) fn take(&mut self, received: &mut BytesMut) -> Result<Option<Job>, SessionError> {
         let (Some(first), Some(flight)) = (received.first(), &mut self.flight) else {
             return Ok(None);

@@ -81,13 +81,13 @@ impl Session for Echo {
     }
 }
 
-/// Both ends and what is between them.
+/// Both ends and the bytes in transit.
 struct Wire {
     client: ClientConnection,
     session: Box<dyn Session>,
     /// Bytes that arrive together.
     piece: usize,
-    /// What the client read.
+    /// The bytes that the client read.
     heard: Vec<u8>,
     is_closed: bool,
     received: BytesMut,
@@ -114,7 +114,7 @@ impl Wire {
         }
     }
 
-    /// Lets both sides talk until nobody has anything to say.
+    /// Exchanges bytes until both sides are idle.
     fn talk(&mut self) -> Result<(), SessionError> {
         loop {
             let mut sent = Vec::new();

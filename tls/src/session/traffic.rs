@@ -2,7 +2,7 @@
 //!
 //! Owns: the inner session, the frames that it has not taken, and the responses that are not encrypted yet.
 //! Never: encrypts more than [`TURN_BYTES`] at a time.
-//! Invariants: small responses share a record; large ones are encrypted from where they lie.
+//! Invariants: small responses share a record; large ones are encrypted without a copy.
 //! Source: docs/design/security.md#tls.
 
 use api::{ChunkSink, CommandSink, Session, SessionError, TransmitStatus};
@@ -28,7 +28,7 @@ pub(super) struct Traffic {
     pub(super) begun: Vec<u8>,
     pub(super) plain: BytesMut,
     pub(super) unsealed: ChunkSink,
-    /// The inner session's last word about its output.
+    /// The inner session's last transmit status.
     pub(super) status: TransmitStatus,
 }
 

@@ -1,4 +1,4 @@
-//! What changed since it was last tested, as far as git knows.
+//! The changes since the last tested commit.
 //!
 //! Owns: the choice of the commit to compare with.
 //! Never: guesses from half a history: a shallow clone knows nothing.
@@ -8,11 +8,11 @@
 use std::path::Path;
 use std::process::Command;
 
-/// Where nothing says what was tested last: a state of the branch that is older than its newest commit by this, seconds.
-/// Whatever is pushed within a day after it was committed is tested by the run that follows.
+/// Without a known tested commit, the base is this many seconds older than the newest commit. Any
+/// commit pushed within a day is thus tested by the next run.
 const UNTESTED_SECONDS: u64 = 24 * 60 * 60;
 
-/// What to choose stages by.
+/// The input for choosing stages.
 #[derive(Debug)]
 pub(super) struct Change {
     /// Every path that differs, relative to the root.
@@ -23,7 +23,7 @@ pub(super) struct Change {
     pub(super) turn: u64,
 }
 
-/// What changed since `tested`, or since what is taken to be tested; `None` if git cannot tell.
+/// The changes since `tested` or the assumed base; `None` if git cannot tell.
 pub(super) fn change(root: &Path, tested: Option<&str>) -> Option<Change> {
     let git = |arguments: &[&str]| git(root, arguments);
     if git(&["rev-parse", "--is-shallow-repository"])? != "false" {

@@ -1,4 +1,4 @@
-//! What runs after which change, and what git says of one.
+//! Tests of stage selection and change detection.
 
 use std::fs;
 use std::path::Path;

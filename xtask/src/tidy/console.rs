@@ -12,7 +12,7 @@ use crc32fast::Hasher;
 
 use super::{Finding, at};
 
-/// What the built files are made from.
+/// The sources of the built files.
 const PARTS: [&str; 6] = [
     "index.html",
     "package-lock.json",

@@ -1,7 +1,7 @@
 //! The request of `StreamsGroupHeartbeat` as a command.
 //!
 //! Owns: which fields a request must have in each situation.
-//! Never: judges the graph of a topology; the coordinator does.
+//! Never: validates the graph of a topology; the coordinator does.
 //! Invariants: no wire sentinel gets into the command; the command is at most a few times as large as the request.
 //! Source: KIP-1071.
 

@@ -1,4 +1,4 @@
-//! What consoles and operators ask.
+//! Tests of administrative requests.
 //!
 //! Owns: pages of topics, elections, reassignments, directories, resources with configuration.
 //! Never: part of the product.
@@ -124,7 +124,7 @@ fn topics_come_in_pages_that_end_within_a_topic() {
         shown(&page(&[], 2_000, Some(("a", 1)))),
         (vec![rest, b.clone()], None)
     );
-    // Those asked for, in the order of their names; what there is not has its error.
+    // The requested topics are sorted by name; a missing one has its error.
     let unknown = ("aa".to_owned(), 3, 0);
     assert_eq!(
         shown(&page(&["b", "aa", "a"], 2_000, None)),

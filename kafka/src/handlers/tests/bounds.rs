@@ -1,4 +1,4 @@
-//! What a small request may make the broker do.
+//! Tests of the work that a small request can cause.
 //!
 //! Owns: repeated names and long lists, whose answers are far larger than themselves.
 //! Never: part of the product.

@@ -2,8 +2,8 @@
 //!
 //! Owns: every API number and version with bodies of every kind.
 //! Never: part of the product.
-//! Invariants: a whole frame leads to an answer, to questions for the broker, or to the end of the connection; it is
-//! never met with silence.
+//! Invariants: a whole frame leads to an answer, to commands for the broker, or to the end of the
+//! connection; it is never met with silence.
 //! Source: docs/design/kafka.md#codec, docs/design/kafka.md#connections.
 
 use model::prng::Prng;
@@ -22,7 +22,7 @@ fn frame(key: i16, version: i16, body: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// What became of a frame.
+/// The outcome of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Answered,

@@ -1,6 +1,6 @@
 //! The metadata quorum and features.
 //!
-//! Owns: what tools for the operation of Kafka's own controllers are told.
+//! Owns: the responses to tools that manage Kafka's controllers.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
 //! Source: KIP-595, KIP-584; answers of Apache Kafka 4.4.

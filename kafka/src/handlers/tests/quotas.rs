@@ -1,6 +1,6 @@
 //! Quotas: described and altered.
 //!
-//! Owns: what filters and entities may say.
+//! Owns: validation of filters and entities.
 //! Never: part of the product.
 //! Invariants: no clocks, no sleeps, no ports.
 //! Source: docs/design/kafka.md#quotas; KIP-546.

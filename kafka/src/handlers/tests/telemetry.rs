@@ -21,7 +21,7 @@ const OWN: [u8; 16] = [9; 16];
 const NONE: [u8; 16] = [0; 16];
 const INTERVAL_MS: u32 = 1_000;
 
-/// A client on its connection, and what subscriptions want of it.
+/// A client on its connection, and its telemetry plan.
 struct Client {
     conversation: Conversation,
     metrics: &'static str,

@@ -1,4 +1,4 @@
-//! The APIs of transactions: what is asked of the coordinator, and which codes clients of each age get.
+//! The APIs of transactions: their commands, and the error codes of each version.
 //!
 //! Owns: one conversation per API and outcome.
 //! Never: part of the product.

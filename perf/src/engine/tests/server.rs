@@ -10,16 +10,16 @@ use std::time::Duration;
 
 use crate::wire::produce::put_acknowledgement;
 
-/// What the server does.
+/// The server's behaviour.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Behaviour {
     /// Answers everything at once.
     Answer,
-    /// Holds the answer after so many for a time, then goes on.
+    /// Stalls once after a number of responses, then continues.
     StallOnce { after: u64, time: Duration },
     /// Answers everything with this error code.
     Refuse(i16),
-    /// Closes after so many answers.
+    /// Closes after this many answers.
     CloseAfter(u64),
 }
 
@@ -72,7 +72,7 @@ fn serve(mut stream: TcpStream, behaviour: Behaviour, answered: &AtomicU64) {
         match behaviour {
             Behaviour::Answer => {}
             Behaviour::StallOnce { after, time } if count == after => {
-                // Nobody sends: this is a wait of exactly that time.
+                // Nothing is ever sent, so this waits for exactly that time.
                 let (_keep, silence) = mpsc::channel::<()>();
                 assert!(silence.recv_timeout(time).is_err());
             }

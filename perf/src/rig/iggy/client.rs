@@ -2,7 +2,8 @@
 //!
 //! Owns: [`Client`]: starting it, watching its messages for the edges of its window, its report.
 //! Never: outlives its time; ends anything but its own child.
-//! Invariants: the child is gone when [`Client`] is; a run that failed says what the tool said last.
+//! Invariants: the child is gone when [`Client`] is; a run that failed quotes the tool's last
+//! output.
 //! Source: core/bench/src/actors of apache/iggy (the messages).
 
 use std::collections::VecDeque;
@@ -26,16 +27,16 @@ const WAITING_LINES: usize = 1_024;
 /// How long it may take to end once it has closed its output.
 const END_NS: Nanos = 30_000_000_000;
 
-/// A moment that the tool tells of.
+/// An event in the tool's output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mark {
-    /// A producer or consumer begins with what it measures.
+    /// A producer or consumer starts measuring.
     Begins,
-    /// One has done all that it was to do.
+    /// A producer or consumer has finished.
     Ends,
 }
 
-/// The moment that a line of the tool's tells of.
+/// The event in a line of the tool's output.
 fn mark(line: &str) -> Option<Mark> {
     let (_, told) = line.split_once("\u{2192} ")?;
     let begins = (told.starts_with("sending ") && told.contains(" messages per batch (each "))

@@ -13,7 +13,8 @@ use super::{PASSWORD, USER};
 use crate::error::BenchError;
 use crate::rig::Mode;
 
-/// Ports and paths of one run, one shard as one core of ours (on `cpu`, if it is pinned), no file of logs; the rest is what is compiled in.
+/// Ports and paths of one run, one shard as one core of ours (on `cpu`, if it is pinned), no file
+/// of logs; the rest are compiled-in defaults.
 pub(super) fn environment(
     (tcp, http): (&str, &str),
     data: &Path,
@@ -46,7 +47,7 @@ pub(super) fn options(mode: Mode) -> &'static [(&'static str, &'static str)] {
     }
 }
 
-/// The request that makes a topic of one partition; zero asks for what the server ships with.
+/// The request that makes a topic of one partition; zero asks for the server's default.
 pub(super) fn topic(name: &str, mode: Mode) -> Value {
     let options: serde_json::Map<String, Value> = options(mode)
         .iter()

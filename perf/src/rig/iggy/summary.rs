@@ -1,4 +1,4 @@
-//! What `iggy-bench` reports.
+//! The report of `iggy-bench`.
 //!
 //! Owns: [`Summary`], reading of its `report.json`.
 //! Never: takes its `max` (of a smoothed series, at times below its own p99.9) nor its throughput (a mean of means).
@@ -99,7 +99,7 @@ impl Summary {
         Ok(())
     }
 
-    /// As a report, with what the kernel counted between the tool's own first and last request.
+    /// As a report, with the kernel's counters between the tool's own first and last request.
     pub(super) fn into_report(self, load: &Load, usage: Usage) -> RunReport {
         let per_request = |total: f64| total / float(self.requests);
         let mut report = RunReport {

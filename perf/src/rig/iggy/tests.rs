@@ -1,4 +1,4 @@
-//! What is asked of Iggy and of its tool, and what is understood of their answers.
+//! Tests of the requests to Iggy and its tool, and of parsing their output.
 
 use std::path::Path;
 
@@ -12,13 +12,13 @@ use crate::process::{DeviceCounters, Usage};
 use crate::report::RunReport;
 use crate::rig::{Mode, Rig};
 
-/// Two producers of 100 B x 1, as `iggy-bench` of the commit in `perf/peers/iggy/README.md` wrote it: what was said of
-/// the machine is left out, the series are cut.
+/// Two producers of 100 B x 1, as `iggy-bench` of the commit in `perf/peers/iggy/README.md` wrote
+/// it: the machine details are left out, the series are cut.
 const PRODUCERS: &str = include_str!("producers.json");
 /// One consumer of 1 KiB, 1,024 records per poll, likewise.
 const CONSUMER: &str = include_str!("consumer.json");
 
-/// A reason and what in a load gives it.
+/// A refusal reason and the load change that causes it.
 type Spoilt = (&'static str, fn(&mut Load));
 
 fn eight() -> Load {

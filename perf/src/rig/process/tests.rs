@@ -1,4 +1,4 @@
-//! A server does not outlive who started it.
+//! A server does not outlive its parent.
 
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::ExitStatusExt;

@@ -240,7 +240,7 @@ fn without_any_snapshot_that_connects_the_node_stops() {
     assert!(matches!(error(&node), RestoreError::Gap { .. }));
 }
 
-/// Works off what is ready; `false` if the power failed at the write that `left` counts down to.
+/// Does the pending work; `false` if the power failed at the write that `left` counts down to.
 fn drain_until_power_fails(node: &mut Node, left: &mut u64) -> bool {
     while let Some(ready) = node.host.poll_ready() {
         for write in &ready.writes {

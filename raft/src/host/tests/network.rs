@@ -1,7 +1,7 @@
 //! A network that loses, delays and partitions, from a seed.
 //!
 //! Owns: the cluster of simulated nodes.
-//! Never: loses what a disk was given.
+//! Never: loses a disk write.
 //! Invariants: applied entries agree at every index, always.
 //! Source: docs/design/testing.md#simulation, docs/design/testing.md#checked-properties.
 

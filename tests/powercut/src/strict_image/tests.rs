@@ -1,4 +1,4 @@
-//! What a strict file system may leave behind.
+//! Tests of the crash images of a strict file system.
 
 use super::*;
 use crate::tree::Entry;

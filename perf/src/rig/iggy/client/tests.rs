@@ -1,4 +1,4 @@
-//! A shell in the tool's place: what it says, leaves and ends with is what becomes of a run.
+//! Tests with a shell script in place of the tool.
 
 use std::path::Path;
 use std::process::Command;
