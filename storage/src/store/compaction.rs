@@ -47,6 +47,8 @@ pub(crate) struct Compactor {
     after: Option<TopicPartition>,
     /// Until when logs rest whose compaction failed.
     resting: BTreeMap<LogId, Instant>,
+    /// No segment is replaced before this instant.
+    held_until: Option<Instant>,
     watch: Watch,
 }
 
@@ -54,6 +56,10 @@ impl Compactor {
     /// Whether a compaction is on its way.
     pub(crate) fn is_busy(&self) -> bool {
         self.is_busy
+    }
+
+    fn is_held(&self, now: Now) -> bool {
+        self.held_until.is_some_and(|until| now.instant < until)
     }
 
     /// Every log was looked at.
@@ -71,6 +77,20 @@ impl Store {
         self.compactor.watch.set_rate(rate);
     }
 
+    /// Keeps compaction from changing any log before `until`. The result of a compaction that ends earlier is discarded.
+    pub fn hold_compaction(&mut self, until: Option<Instant>) {
+        self.compactor.held_until = until;
+    }
+
+    /// Compaction has changed no batch from this offset on.
+    #[must_use]
+    pub fn compacted_upto(&self, id: LogId) -> Offset {
+        let segments = self.logs.get(&id).into_iter().flat_map(|log| &log.segments);
+        // Compacted segments are the oldest ones.
+        let clean = segments.map_while(|segment| segment.clean_upto);
+        clean.max().unwrap_or(Offset::ZERO)
+    }
+
     /// Shows how far the running compaction is.
     pub(super) fn meter_compaction(&self) {
         let remaining = self.compactor.watch.remaining();
@@ -81,7 +101,7 @@ impl Store {
     pub(super) fn consider_compaction(&mut self, now: Now, wall_ms: i64, id: LogId) {
         // It needs room before it gives any back.
         let has_room = !self.space.is_reclaiming() && self.space.free() > 0;
-        let may_begin = !self.compactor.is_busy && has_room;
+        let may_begin = !self.compactor.is_busy && has_room && !self.compactor.is_held(now);
         let until = self.compactor.resting.get(&id);
         let rests = until.is_some_and(|until| now.instant < *until);
         if !may_begin || rests || self.stop.is_begun() {
@@ -121,7 +141,7 @@ impl Store {
             return;
         }
         self.meters.compactions.add(1);
-        let mut is_valid = !self.stop.is_begun();
+        let mut is_valid = !self.stop.is_begun() && !self.compactor.is_held(now);
         let log_start = self.logs.get(&id).map(|log| log.log_start);
         for segment in made {
             if log_start.is_some_and(|start| segment.upto <= start) {

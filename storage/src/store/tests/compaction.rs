@@ -542,3 +542,31 @@ fn a_reader_whose_segment_is_replaced_while_its_file_opens_is_answered() {
     assert_eq!(world.store.reads.under_way(), 0);
     assert_eq!(world.read_all(id, 1).len(), 2);
 }
+
+#[test]
+fn a_hold_discards_the_running_compaction_and_starts_none_until_it_lapses() {
+    let mut world = World::new();
+    let plain = LogConfig {
+        compaction: None,
+        ..hasty()
+    };
+    let id = world.log_with(0, plain);
+    for _ in 0..4 {
+        world.pass_ms(5_000);
+        put(&mut world, id, None, &[(b"k", Some(&[7; 40_000]))]);
+    }
+    world.pass_ms(5_000);
+    world.store.configure(id, hasty());
+    while !world.store.compactor.is_busy() {
+        world.advance_ms(200);
+        world.round();
+    }
+    let until = world.now.instant.after(std::time::Duration::from_secs(20));
+    world.store.hold_compaction(Some(until));
+    world.pass_ms(19_000);
+    assert_eq!(world.store.meters().compactions.get(), 1);
+    assert_eq!(world.read_all(id, 0).len(), 4);
+    assert_eq!(world.store.compacted_upto(id).get(), 0);
+    world.pass_ms(10_000);
+    assert!(world.store.compacted_upto(id).get() > 0);
+}
