@@ -200,7 +200,8 @@ fn carry_out(cli: &Cli) -> Result<(), Failure> {
 }
 
 fn read(file: &PathBuf) -> Result<Vec<u8>, Failure> {
-    std::fs::read(file).map_err(|error| {
+    let text = std::fs::read(file).map(|text| model::text::without_bom(&text).to_vec());
+    text.map_err(|error| {
         Failure::new(Kind::Usage, format!("{} cannot be read", file.display()))
             .why(error.to_string())
     })

@@ -16,6 +16,7 @@ pub mod offset;
 pub mod partitioner;
 pub mod prng;
 pub mod table;
+pub mod text;
 pub mod time;
 mod transitions;
 pub mod wire;

@@ -178,6 +178,8 @@ pub mod http {
     pub const ANSWERS_BYTES_MAX: usize = 64 * 1024 * 1024;
     /// Displayed bytes of a key, value or header. Longer ones need a Kafka client.
     pub const VALUE_BYTES_MAX: usize = BODY_BYTES_MAX;
+    /// Nesting levels of a value that an answer embeds as JSON. .NET's parser stops at 64, the answer's own levels included.
+    pub const VALUE_DEPTH_MAX: usize = 50;
     /// Bytes of records of one partition that are read for one answer.
     pub const READ_BYTES_MAX: u32 = 1024 * 1024;
     /// Time for a request's head; also how long a connection may be idle.

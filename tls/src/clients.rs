@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use api::audit::{AuditEvent, AuditResult};
+use model::text::without_bom;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
@@ -154,7 +155,8 @@ fn revocation_lists(
     file: &[u8],
     authority: &[u8],
 ) -> Result<Vec<CertificateRevocationListDer<'static>>, TlsError> {
-    let lists: Result<Vec<_>, _> = CertificateRevocationListDer::pem_slice_iter(file).collect();
+    let lists: Result<Vec<_>, _> =
+        CertificateRevocationListDer::pem_slice_iter(without_bom(file)).collect();
     let mut lists = lists.map_err(TlsError::unreadable(LISTS))?;
     if lists.is_empty() {
         // Authorities publish their lists as DER.

@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use model::text::without_bom;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -71,14 +72,14 @@ impl Identity<'_> {
     }
 
     pub(crate) fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
-        let key = PrivateKeyDer::from_pem_slice(self.key).ok();
-        key.ok_or("no unencrypted PEM key in it")
+        let key = PrivateKeyDer::from_pem_slice(without_bom(self.key)).ok();
+        key.ok_or("no unencrypted PEM key in it; `openssl pkey -in FILE` decrypts one")
             .map_err(TlsError::unreadable("private key"))
     }
 }
 
 fn certificates(what: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let all = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
+    let all = CertificateDer::pem_slice_iter(without_bom(pem)).collect::<Result<Vec<_>, _>>();
     // The parser's message may quote a line, and the file may hold a private key (V6).
     let all =
         all.map_err(|_| TlsError::unreadable(what)("the PEM text is malformed or cut off"))?;
