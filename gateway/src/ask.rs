@@ -10,6 +10,7 @@ use std::rc::Rc;
 use api::Problem;
 use api::problem::{BAD_BODY, NO_ANSWER};
 use bytes::Bytes;
+use model::text::without_bom;
 use serde::de::DeserializeOwned;
 
 use crate::access::Visitor;
@@ -19,7 +20,10 @@ use crate::body::Room;
 use crate::desk::Desk;
 use crate::query::Query;
 
-/// A validated request.
+/// Clients of Confluent's REST Proxy send the same list of records under this type.
+const KAFKA_REST_JSON: &str = "application/vnd.kafka.json.";
+
+/// A request that may be answered.
 pub(crate) struct Ask {
     pub(crate) desk: Rc<Desk>,
     pub(crate) visitor: Rc<Visitor>,
@@ -48,13 +52,13 @@ impl Ask {
     /// # Errors
     /// The body has another shape.
     pub(crate) fn body_as<T: DeserializeOwned>(&self) -> Result<T, Problem> {
-        serde_json::from_slice(&self.body)
+        serde_json::from_slice(without_bom(&self.body))
             .map_err(|error| Problem::new(BAD_BODY, error.to_string()))
     }
 
     /// Whether the body says that it is JSON.
     pub(crate) fn has_json(&self) -> bool {
-        self.content_type.starts_with(JSON)
+        self.content_type.starts_with(JSON) || self.content_type.starts_with(KAFKA_REST_JSON)
     }
 
     /// Whether the client asked for this form.

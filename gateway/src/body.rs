@@ -5,12 +5,14 @@
 //! Invariants: a reservation is released when its request is answered or abandoned.
 //! Source: docs/design/gateway.md#http, ARCHITECTURE.md#invariants (A9).
 
+use std::io::Read;
 use std::pin::Pin;
 use std::rc::Rc;
 
 use api::Problem;
 use api::problem::{BAD_BODY, BODY_TOO_LARGE, BUSY};
 use bytes::{Bytes, BytesMut};
+use flate2::bufread::MultiGzDecoder;
 use futures_util::FutureExt;
 use hyper::body::{Body, Frame, Incoming};
 use model::limits::http::{BODIES_BYTES_MAX, BODY_BYTES_MAX, BODY_TIME_MAX, LINE_BYTES_MAX};
@@ -21,10 +23,37 @@ use tokio::time::timeout;
 
 use crate::desk::Desk;
 
-/// Bytes of lines per batch. Later lines go into the next response.
-const TOGETHER_BYTES: usize = 1 << 20;
-/// Every integer up to this value is exact in an `f64`.
+/// Bytes of lines that are stored as one batch. It must fit the default `max.message.bytes` of 1 MiB.
+const TOGETHER_BYTES: usize = 960 << 10;
+/// Up to here every whole number is one of 64 bits with a point, too.
 const EXACT: f64 = 9_007_199_254_740_992.0;
+/// Bytes that are decompressed before other requests get a turn.
+const INFLATE_STEP_BYTES: usize = 256 << 10;
+
+/// The `Content-Encoding` of a body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Encoding {
+    Identity,
+    Gzip,
+}
+
+impl Encoding {
+    /// The encoding that the header names.
+    ///
+    /// # Errors
+    /// It is unknown. Ignoring it would store compressed bytes as the value of a record.
+    pub(crate) fn named(header: &str) -> Result<Self, Problem> {
+        match header.to_ascii_lowercase().as_str() {
+            "" | "identity" => Ok(Self::Identity),
+            "gzip" | "x-gzip" => Ok(Self::Gzip),
+            other => {
+                let detail =
+                    format!("Content-Encoding `{other}` is not supported; use gzip or none");
+                Err(Problem::new(BAD_BODY, detail))
+            }
+        }
+    }
+}
 
 /// Reads a whole body. Its memory stays reserved while the reservation lives.
 ///
@@ -32,7 +61,8 @@ const EXACT: f64 = 9_007_199_254_740_992.0;
 /// It is too large, too slow or cut off, or there is no room for it now.
 pub(crate) async fn read(
     desk: &Rc<Desk>,
-    incoming: Incoming,
+    incoming: &mut Incoming,
+    encoding: Encoding,
 ) -> Result<(Bytes, Option<Room>), Problem> {
     if incoming.is_end_stream() {
         return Ok((Bytes::new(), None));
@@ -50,7 +80,33 @@ pub(crate) async fn read(
         let detail = format!("it did not come within {BODY_TIME_MAX:?}");
         Err(Problem::new(BAD_BODY, detail))
     })?;
+    let body = match encoding {
+        Encoding::Identity => body,
+        Encoding::Gzip => inflate(&body, &mut room).await?,
+    };
     Ok((body, Some(room)))
+}
+
+/// Decompresses within the bounds of an uncompressed body.
+async fn inflate(compressed: &[u8], room: &mut Room) -> Result<Bytes, Problem> {
+    let mut decoder = MultiGzDecoder::new(compressed);
+    let mut whole = Vec::new();
+    loop {
+        room.grow_to(compressed.len() + whole.len() + INFLATE_STEP_BYTES)?;
+        let step = decoder
+            .by_ref()
+            .take(INFLATE_STEP_BYTES as u64)
+            .read_to_end(&mut whole);
+        let step = step.map_err(|error| Problem::new(BAD_BODY, format!("gzip: {error}")))?;
+        if whole.len() > BODY_BYTES_MAX {
+            return Err(too_large(whole.len()));
+        }
+        if step < INFLATE_STEP_BYTES {
+            room.shrink_to(whole.len());
+            return Ok(whole.into());
+        }
+        tokio::task::yield_now().await;
+    }
 }
 
 fn too_large(bytes: usize) -> Problem {
@@ -58,10 +114,10 @@ fn too_large(bytes: usize) -> Problem {
     Problem::new(BODY_TOO_LARGE, detail)
 }
 
-async fn gather(mut incoming: Incoming, room: &mut Room) -> Result<Bytes, Problem> {
+async fn gather(incoming: &mut Incoming, room: &mut Room) -> Result<Bytes, Problem> {
     let mut whole = BytesMut::new();
     while let Some(frame) =
-        std::future::poll_fn(|context| Pin::new(&mut incoming).poll_frame(context)).await
+        std::future::poll_fn(|context| Pin::new(&mut *incoming).poll_frame(context)).await
     {
         let frame = frame.map_err(|error| Problem::new(BAD_BODY, error.to_string()))?;
         let Ok(data) = frame.into_data() else {
@@ -88,14 +144,27 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
-    pub(crate) fn new(desk: &Rc<Desk>, body: Incoming) -> Self {
-        Self {
+    /// Begins to read. A compressed body is read whole first, so it must end.
+    ///
+    /// # Errors
+    /// Those of [`read`], for a compressed body.
+    pub(crate) async fn open(
+        desk: &Rc<Desk>,
+        mut body: Incoming,
+        encoding: Encoding,
+    ) -> Result<Self, Problem> {
+        let is_over = encoding != Encoding::Identity;
+        let (rest, room) = match is_over {
+            true => read(desk, &mut body, encoding).await?,
+            false => (Bytes::new(), None),
+        };
+        Ok(Self {
             body,
-            rest: BytesMut::new(),
+            rest: rest.into(),
             searched: 0,
-            room: Room::new(desk),
-            is_over: false,
-        }
+            room: room.unwrap_or_else(|| Room::new(desk)),
+            is_over,
+        })
     }
 
     /// The available lines, up to a limit; none at the end.
@@ -106,19 +175,25 @@ impl Lines {
         let mut taken = Vec::new();
         loop {
             let mut lines = std::mem::take(&mut taken);
+            let mut bytes: usize = lines.iter().map(Bytes::len).sum();
             while lines.len() < max
                 && let Some(end) = self.line_end()
             {
+                if !lines.is_empty() && bytes + end > TOGETHER_BYTES {
+                    return Ok(lines);
+                }
                 let line = self.rest.split_to(end + 1).freeze();
-                lines.extend(Some(line).filter(|line| !line.trim_ascii().is_empty()));
+                if !line.trim_ascii().is_empty() {
+                    bytes += line.len();
+                    lines.push(line);
+                }
             }
             if lines.is_empty() && self.is_over {
                 let last = self.rest.split().freeze();
                 lines.extend(Some(last).filter(|line| !line.trim_ascii().is_empty()));
                 return Ok(lines);
             }
-            // Include lines that arrived meanwhile, which saves a second wait for the disk.
-            let bytes: usize = lines.iter().map(Bytes::len).sum();
+            // What came meanwhile is stored with them, which is one wait for the device instead of two.
             let has_room = lines.len() < max && bytes < TOGETHER_BYTES;
             if !lines.is_empty() && has_room && !self.is_over && self.take_ready()? {
                 taken = lines;

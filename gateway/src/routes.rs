@@ -17,7 +17,8 @@ use api::problem::{self, METHOD, NO_SUCH_PATH};
 use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::header::{
-    ACCEPT, ACCEPT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, IF_NONE_MATCH, WWW_AUTHENTICATE,
+    ACCEPT, ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, IF_NONE_MATCH,
+    WWW_AUTHENTICATE,
 };
 use hyper::{Method, Request, Response};
 use tokio::time::timeout;
@@ -132,7 +133,8 @@ async fn serve(
 ) -> Result<Answer, Problem> {
     route.needs.judge(visitor, &names)?;
     let desk = &visitor.desk;
-    let (head, incoming) = request.into_parts();
+    let (head, mut incoming) = request.into_parts();
+    let encoding = body::Encoding::named(&text(&head.headers, CONTENT_ENCODING))?;
     let query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
     let ask = Ask {
         desk: Rc::clone(desk),
@@ -142,16 +144,17 @@ async fn serve(
         body: Bytes::new(),
         _room: None,
         names,
-        accept: text(&head.headers, ACCEPT),
-        content_type: text(&head.headers, CONTENT_TYPE),
+        accept: text(&head.headers, ACCEPT).to_ascii_lowercase(),
+        content_type: text(&head.headers, CONTENT_TYPE).to_ascii_lowercase(),
         headers: of_record(&head.headers),
         last_event: text(&head.headers, HeaderName::from_static("last-event-id")),
     };
     if ask.content_type.starts_with(NDJSON) && route.path == RECORDS && route.method == Method::POST
     {
-        return records::write_lines(ask, incoming).await;
+        let lines = body::Lines::open(desk, incoming, encoding).await?;
+        return records::write_lines(ask, lines).await;
     }
-    let (body, room) = body::read(desk, incoming).await?;
+    let (body, room) = body::read(desk, &mut incoming, encoding).await?;
     // A client may hold its body back until its rights are gone.
     route.needs.judge(visitor, &ask.names)?;
     carry_out(

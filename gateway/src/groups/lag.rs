@@ -6,14 +6,14 @@
 //! Source: docs/design/gateway.md#meters.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use api::metadata::TopicKey;
-use api::partition::{Fetch, Fetched, Isolation};
+use api::partition::{Fetch, Isolation};
 use api::{PartitionCommand, PartitionReply, Reply, SurveyCommand, SurveyReply};
-use model::batch::Batches;
+use model::batch::{BatchInfo, Batches};
 use model::ids::{ShardId, TopicPartition};
 use model::limits::guest::SURVEY_ROWS_MAX;
 use model::limits::http::PLACES_MAX;
@@ -29,8 +29,9 @@ use crate::history::real;
 const TIMES_MAX: usize = 4 * PLACES_MAX;
 /// Partitions that are read at a time: each gives a whole batch.
 const READ_AT_A_TIME: usize = 16;
-/// The window for measuring a pace. At least half of it is used once a group has been seen that
-/// long.
+/// Transaction markers in a row that are skipped on the way to a record.
+const MARKERS_MAX: usize = 16;
+/// From how long ago a pace is measured: half of this at least, once a group has been seen for so long.
 const PACE_SPAN: Duration = Duration::from_secs(300);
 /// Over a shorter time a single commit would look like a burst.
 const PACE_SPAN_MIN: Duration = Duration::from_secs(5);
@@ -62,14 +63,19 @@ pub(crate) async fn measure(desk: &Desk, places: &[Place]) -> BTreeMap<Place, Be
     let bytes = weigh(desk, &cores, places).await;
     let is_new = |place: &&Place| !desk.trail.times.borrow().contains_key(*place);
     let unread: Vec<Place> = places.iter().filter(is_new).copied().collect();
+    let mut caught_up = BTreeSet::new();
     for places in unread.chunks(READ_AT_A_TIME) {
-        read_times(desk, &cores, places).await;
+        caught_up.extend(read_times(desk, &cores, places).await);
     }
     let times = desk.trail.times.borrow();
     let behind = places.iter().map(|place| {
         let behind = Behind {
             bytes: bytes.get(place).copied(),
-            since_ms: times.get(place).copied(),
+            since_ms: match caught_up.contains(place) {
+                // The first unread record lies in the future, so its age is 0.
+                true => Some(i64::MAX),
+                false => times.get(place).copied(),
+            },
         };
         (*place, behind)
     });
@@ -105,47 +111,69 @@ pub(crate) async fn weigh(desk: &Desk, cores: &Cores, places: &[Place]) -> BTree
     known
 }
 
-/// Looks at the first record behind each place.
-async fn read_times(desk: &Desk, cores: &Rc<Cores>, places: &[Place]) {
+/// Remembers the time of the first record from each place on. Returns the places that only transaction markers follow.
+async fn read_times(desk: &Desk, cores: &Rc<Cores>, places: &[Place]) -> Vec<Place> {
     let mut reads = JoinSet::new();
     for place in places.iter().copied() {
         let cores = Rc::clone(cores);
-        reads.spawn_local(async move {
-            let fetch = PartitionCommand::Fetch(Fetch {
-                topic: TopicKey::Id(place.0.topic),
-                partition: place.0.partition,
-                offset: place.1,
-                leader_epoch: None,
-                last_fetched_epoch: None,
-                isolation: Isolation::ReadUncommitted,
-                bytes_max: 1,
-                at_least_one: true,
-                wait_until: None,
-            });
-            match cores.ask(fetch).await {
-                Ok(Reply::Partition(PartitionReply::Fetched(Ok(fetched)))) => {
-                    time_of(&fetched, place.1).map(|time| (place, time))
-                }
-                _ => None,
-            }
-        });
+        reads.spawn_local(async move { (place, first_unread(&cores, place).await) });
     }
+    let mut caught_up = Vec::new();
     while let Some(read) = reads.join_next().await {
-        if let Ok(Some((place, time))) = read {
-            let mut times = desk.trail.times.borrow_mut();
-            if times.len() >= TIMES_MAX {
-                times.clear();
+        match read {
+            Ok((place, Some(Unread::Since(time)))) => {
+                let mut times = desk.trail.times.borrow_mut();
+                if times.len() >= TIMES_MAX {
+                    times.clear();
+                }
+                times.insert(place, time);
             }
-            times.insert(place, time);
+            Ok((place, Some(Unread::Nothing))) => caught_up.push(place),
+            Ok((_, None)) | Err(_) => {}
         }
     }
+    caught_up
 }
 
-/// Estimates the time of the record at `offset` by interpolating within its batch, which avoids
-/// decoding it.
-fn time_of(fetched: &Fetched, offset: Offset) -> Option<i64> {
-    let first = fetched.records.first()?;
-    let (info, _) = Batches::new(first).next()?.ok()?;
+enum Unread {
+    /// The time of the first unread record, ms since 1970.
+    Since(i64),
+    Nothing,
+}
+
+/// Many clients commit the offset after the last record, which is that of its transaction's marker. A marker is no work to
+/// do, and its age must not raise an alert.
+async fn first_unread(cores: &Cores, (partition, mut offset): Place) -> Option<Unread> {
+    for _ in 0..=MARKERS_MAX {
+        let fetch = PartitionCommand::Fetch(Fetch {
+            topic: TopicKey::Id(partition.topic),
+            partition: partition.partition,
+            offset,
+            leader_epoch: None,
+            last_fetched_epoch: None,
+            isolation: Isolation::ReadUncommitted,
+            bytes_max: 1,
+            at_least_one: true,
+            wait_until: None,
+        });
+        let Ok(Reply::Partition(PartitionReply::Fetched(Ok(fetched)))) = cores.ask(fetch).await
+        else {
+            return None;
+        };
+        let (info, _) = Batches::new(fetched.records.first()?).next()?.ok()?;
+        if !info.is_control {
+            return time_of(&info, offset).map(Unread::Since);
+        }
+        offset = info.end_offset();
+        if offset >= fetched.high_watermark {
+            return Some(Unread::Nothing);
+        }
+    }
+    None
+}
+
+/// Time of the record at `offset`. Records of a batch are taken as evenly spread over its time, so that none is opened.
+fn time_of(info: &BatchInfo, offset: Offset) -> Option<i64> {
     let (from, upto) = (
         info.base_timestamp,
         info.max_timestamp.max(info.base_timestamp),

@@ -10,7 +10,7 @@ use api::Problem;
 use api::problem::BAD_BODY;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use model::limits::http::VALUE_BYTES_MAX;
+use model::limits::http::{VALUE_BYTES_MAX, VALUE_DEPTH_MAX};
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -57,7 +57,8 @@ pub(super) fn show(bytes: Option<&[u8]>, form: Form) -> String {
         let data = STANDARD.encode(bytes);
         return format!(r#"{{"type":"binary","data":"{data}"}}"#);
     };
-    let is_structure = text.starts_with(['{', '[']) && !text.contains(['\n', '\r']);
+    let is_structure =
+        text.starts_with(['{', '[']) && !text.contains(['\n', '\r']) && is_shallow(text);
     if is_structure && serde_json::from_str::<&RawValue>(text).is_ok_and(|all| all.get() == text) {
         return match form {
             Form::Data => format!(r#"{{"type":"json","data":{text}}}"#),
@@ -100,6 +101,23 @@ pub(super) fn bytes(value: &RawValue) -> Result<Option<Vec<u8>>, Problem> {
             Err(Problem::new(BAD_BODY, detail))
         }
     }
+}
+
+/// One deeply nested value would make the reader's parser refuse the whole page.
+fn is_shallow(json: &str) -> bool {
+    let (mut depth, mut is_in_string) = (0_usize, false);
+    let mut bytes = json.bytes();
+    while let Some(byte) = bytes.next() {
+        match (byte, is_in_string) {
+            (b'"', _) => is_in_string = !is_in_string,
+            (b'\\', true) => drop(bytes.next()),
+            (b'{' | b'[', false) if depth == VALUE_DEPTH_MAX => return false,
+            (b'{' | b'[', false) => depth += 1,
+            (b'}' | b']', false) => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+    }
+    true
 }
 
 fn bare(value: &RawValue) -> Vec<u8> {

@@ -13,11 +13,11 @@ use api::partition::{Acks, Append, Scrutiny};
 use api::problem::{BAD_BODY, BAD_PARAMETER, TOO_LARGE, UNKNOWN_PARTITION};
 use api::{PartitionCommand, PartitionReply, Problem, Reply, TopicCommand, TopicReply};
 use futures_util::future::join_all;
-use hyper::body::Incoming;
 use model::batch::{BatchBuilder, BatchInfo, NewRecord};
 use model::ids::PartitionId;
 use model::limits::http::{BODY_BYTES_MAX, WRITTEN_MAX};
 use model::partitioner::partition_for;
+use model::text::without_bom;
 use model::time::words::date_text;
 use serde::de::{Error, IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -161,15 +161,13 @@ const LINES_MAX: usize = 1_000;
 /// Writes a record per line, as long as the body lasts; each answer line has the results of some lines.
 ///
 /// # Errors
-/// The topic does not exist, or a parameter is wrong. A later error ends the response stream with
-/// that error.
-pub(crate) async fn write_lines(ask: Ask, body: Incoming) -> Result<Answer, Problem> {
+/// The topic does not exist, or a parameter is wrong. What goes wrong later is told in the answer, which ends with it.
+pub(crate) async fn write_lines(ask: Ask, mut lines: Lines) -> Result<Answer, Problem> {
     let cores = ask.visitor.cores()?;
     let topic = topic(&ask, &cores).await?;
     let acks = acks(&ask)?;
     let (answers, sent) = mpsc::channel(ANSWERS_MAX);
     spawn_local(async move {
-        let mut lines = Lines::new(&ask.desk, body);
         loop {
             let told = match next_results(&ask, (&cores, &topic, acks), &mut lines).await {
                 Ok(None) => return,
@@ -204,7 +202,7 @@ async fn next_results(
         return Ok(None);
     }
     let parsed = texts.iter().map(|line| {
-        let one: One = serde_json::from_slice(line)
+        let one: One = serde_json::from_slice(without_bom(line))
             .map_err(|error| Problem::new(BAD_BODY, error.to_string()))?;
         ready(ask, topic, one)
     });

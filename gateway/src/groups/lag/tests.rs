@@ -7,8 +7,7 @@
 
 use std::time::Duration;
 
-use api::partition::Fetched;
-use model::batch::{BatchBuilder, NewRecord};
+use model::batch::{BatchBuilder, BatchInfo, NewRecord};
 use model::offset::Offset;
 
 use super::{Pace, Step, Trend, Walk, time_of};
@@ -86,17 +85,7 @@ fn times_that_no_clock_shows_are_unknown() {
         for timestamp in [from, upto] {
             builder.push(&NewRecord::value(timestamp, b"x")).unwrap();
         }
-        let batch = builder.build().freeze();
-        let fetched = Fetched {
-            bytes: batch.len(),
-            records: std::iter::once(batch).collect(),
-            high_watermark: Offset::new(2),
-            last_stable: Offset::new(2),
-            log_start: Offset::ZERO,
-            diverging: None,
-            aborted: Vec::new(),
-        };
-        time_of(&fetched, Offset::new(1))
+        time_of(&BatchInfo::parse(&builder.build()).unwrap(), Offset::new(1))
     };
     assert_eq!(time(1_000, 3_000), Some(3_000));
     assert_eq!(time(i64::MIN, 3_000), None);
