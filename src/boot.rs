@@ -501,4 +501,3 @@ fn stall_limits(config: &ServeConfig) -> StallLimits {
         fence: config.stall_fence,
     }
 }
-

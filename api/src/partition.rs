@@ -341,8 +341,15 @@ impl Uncommitted {
     /// A filter for these records.
     #[must_use]
     pub fn of(fetched: &Fetched) -> Self {
+        Self::new(fetched.aborted.clone())
+    }
+
+    /// For these aborted transactions, each with its first offset, in any order.
+    #[must_use]
+    pub fn new(mut aborted: Vec<(ProducerId, Offset)>) -> Self {
+        aborted.sort_unstable_by_key(|(_, first)| std::cmp::Reverse(*first));
         Self {
-            ahead: fetched.aborted.iter().rev().copied().collect(),
+            ahead: aborted,
             open: BTreeSet::new(),
         }
     }

@@ -11,6 +11,7 @@ use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
 
 use api::audit::{AUDIT_TOPIC, HEAD_CONFIG};
+use api::partition::Isolation;
 use broker::audit::{Fault, Summary, Verifier};
 use clap::{Args, Subcommand};
 use crypto::signature::PublicKey;
@@ -268,6 +269,7 @@ fn read_topic(
         partitions: vec![0],
         number: None,
         exits: true,
+        isolation: Isolation::ReadUncommitted,
     };
     let topic = cluster
         .topic(AUDIT_TOPIC, Creates::Nothing)

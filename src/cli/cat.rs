@@ -9,6 +9,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::time::Duration;
 
+use api::partition::Isolation;
 use clap::Args;
 use kafka_wire::metadata_response::MetadataResponse;
 use kafka_wire_core::StrBytes;
@@ -251,6 +252,8 @@ fn consume(args: &Cat, cluster: &mut Cluster) -> Result<(), Failure> {
         partitions: args.partition.into_iter().collect(),
         number: args.count,
         exits: args.exit,
+        // The default of kcat.
+        isolation: Isolation::ReadCommitted,
     };
     read(cluster, &topic, &plan, &mut |event| match event {
         Event::Record(record) if args.json => output::line(&as_json(name, record).to_string()),

@@ -5,6 +5,7 @@
 //! Invariants: records of one partition come in offset order.
 //! Source: docs/design/interface.md#conventions, docs/design/interface.md#first-start.
 
+use api::partition::Isolation;
 use clap::Args;
 use kafka_wire::metadata_response::MetadataResponseTopic;
 
@@ -32,6 +33,9 @@ pub(crate) struct Consume {
     /// Stop at the present end of each partition.
     #[arg(short, long)]
     exit: bool,
+    /// Skip aborted transactions and stop before open ones, as isolation.level=read_committed does.
+    #[arg(long)]
+    committed: bool,
     /// How to print a record: %t %p %o %k %v %T %h.
     #[arg(short, long, default_value = r"%v\n")]
     format: String,
@@ -54,6 +58,10 @@ pub(crate) fn run(args: &Consume) -> Result<(), Failure> {
         partitions: args.partitions.clone(),
         number: args.number,
         exits: args.exit,
+        isolation: match args.committed {
+            true => Isolation::ReadCommitted,
+            false => Isolation::ReadUncommitted,
+        },
     };
     read(&mut cluster, &topic, &plan, &mut |event| match event {
         Event::Record(record) => match args.remote.output {
@@ -78,6 +86,8 @@ pub(crate) struct Reading {
     pub(crate) number: Option<u64>,
     /// Stop at the present end.
     pub(crate) exits: bool,
+    /// Whether records of open and aborted transactions are read.
+    pub(crate) isolation: Isolation,
 }
 
 /// An event of a reading loop.
@@ -98,6 +108,7 @@ struct Cursor {
     partition: i32,
     offset: i64,
     stop_at: Option<i64>,
+    isolation: Isolation,
     is_done: bool,
     has_reported_end: bool,
 }
@@ -158,6 +169,7 @@ fn open_cursors(
             partition,
             offset,
             stop_at,
+            isolation: plan.isolation,
             is_done,
             has_reported_end: false,
         });
@@ -183,6 +195,7 @@ fn advance(
         offset: cursor.offset,
         wait_ms,
         bytes_max: 4 * 1024 * 1024,
+        isolation: cursor.isolation,
     };
     let answer = records::fetch(leader, topic, wanted)?;
     for record in &answer.records {
@@ -194,8 +207,11 @@ fn advance(
         left -= 1;
     }
     cursor.offset = answer.next_offset;
-    cursor.is_done = cursor.stop_at.is_some_and(|stop| cursor.offset >= stop);
-    if cursor.offset >= answer.high_watermark && !cursor.has_reported_end {
+    // An open transaction may hold the readable end back for minutes.
+    cursor.is_done = cursor
+        .stop_at
+        .is_some_and(|stop| cursor.offset >= stop.min(answer.end));
+    if cursor.offset >= answer.end && !cursor.has_reported_end {
         cursor.has_reported_end = true;
         sink(Event::End {
             partition: cursor.partition,

@@ -9,6 +9,7 @@ mod moving;
 
 use std::collections::BTreeMap;
 
+use api::partition::Isolation;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use kafka_wire::consumer_group_describe_request::ConsumerGroupDescribeRequest;
@@ -336,20 +337,28 @@ fn seconds_behind(
     topic: &MetadataResponseTopic,
     (partition, offset): (i32, i64),
 ) -> Result<Option<i64>, Failure> {
-    let wanted = Wanted {
+    let mut wanted = Wanted {
         partition,
         offset,
         wait_ms: 0,
         bytes_max: 1,
+        isolation: Isolation::ReadUncommitted,
     };
-    let answer = records::fetch(leader_of(cluster, topic, partition)?, topic, wanted);
-    let first = answer
-        .ok()
-        .and_then(|answer| answer.records.into_iter().next());
-    let time = first
-        .map(|record| record.timestamp)
-        .filter(|time| *time >= 0);
-    Ok(time.map(|time| clock::wall_ms().saturating_sub(time).max(0) / 1_000))
+    while let Ok(answer) = records::fetch(leader_of(cluster, topic, partition)?, topic, wanted) {
+        if let Some(first) = answer.records.first() {
+            let age = clock::wall_ms().saturating_sub(first.timestamp).max(0) / 1_000;
+            return Ok((first.timestamp >= 0).then_some(age));
+        }
+        if answer.next_offset >= answer.end {
+            return Ok(Some(0));
+        }
+        if answer.next_offset == wanted.offset {
+            break;
+        }
+        // The batch was a transaction marker.
+        wanted.offset = answer.next_offset;
+    }
+    Ok(None)
 }
 
 fn committed(cluster: &mut Cluster, name: &str) -> Result<OffsetFetchResponse, Failure> {

@@ -165,7 +165,7 @@ fn plain(value: &Value) -> String {
 }
 
 /// Names come from clients, even from those that never logged in. They must not move the cursor or forge a row.
-fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     let shown = |c: char| match c.is_control() {
         true => c.escape_default().to_string(),
         false => c.to_string(),

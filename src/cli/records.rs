@@ -5,12 +5,15 @@
 //! Invariants: a key goes to the same partition as with the Java client (`model::partitioner`).
 //! Source: docs/design/kafka.md#record-batches, docs/design/interface.md#conventions.
 
+use api::partition::{Isolation, Uncommitted};
 use bytes::Bytes;
 use kafka_wire::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use kafka_wire::metadata_response::MetadataResponseTopic;
 use kafka_wire::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use kafka_wire_core::{StrBytes, Uuid};
 use model::batch::{BatchBuilder, Batches, Compression, Records};
+use model::ids::ProducerId;
+use model::offset::Offset;
 
 use super::client::{Cluster, Connection};
 use super::failure::{Failure, Kind};
@@ -181,6 +184,8 @@ pub(crate) struct Wanted {
     pub(crate) wait_ms: i32,
     /// Bytes wanted; one batch comes whole in any case.
     pub(crate) bytes_max: i32,
+    /// Whether records of open and aborted transactions are read.
+    pub(crate) isolation: Isolation,
 }
 
 /// The result of a fetch.
@@ -189,8 +194,8 @@ pub(crate) struct Answer {
     pub(crate) records: Vec<ReadRecord>,
     /// The offset to resume from.
     pub(crate) next_offset: i64,
-    /// The end of the readable records.
-    pub(crate) high_watermark: i64,
+    /// End of what may be read now.
+    pub(crate) end: i64,
 }
 
 /// Reads some records of one partition.
@@ -218,9 +223,21 @@ pub(crate) fn fetch(
     let mut found = Answer {
         records: Vec::new(),
         next_offset: wanted.offset,
-        high_watermark: answer.high_watermark,
+        end: match wanted.isolation {
+            Isolation::ReadUncommitted => answer.high_watermark,
+            Isolation::ReadCommitted => answer.last_stable_offset,
+        },
     };
-    decode(&bytes, wanted, &mut found).map_err(|error| {
+    let aborted = answer
+        .aborted_transactions
+        .iter()
+        .flatten()
+        .filter_map(|aborted| {
+            let producer = ProducerId::new(aborted.producer_id.try_into().ok()?);
+            Some((producer, Offset::from_wire(aborted.first_offset)?))
+        });
+    let uncommitted = Uncommitted::new(aborted.collect());
+    decode(&bytes, wanted, uncommitted, &mut found).map_err(|error| {
         Failure::new(
             Kind::Failed,
             format!("the broker sent damaged records: {error}"),
@@ -245,6 +262,7 @@ fn fetch_request(topic: &MetadataResponseTopic, wanted: Wanted) -> FetchRequest 
     request.replica_id = -1;
     request.max_wait_ms = wanted.wait_ms;
     request.min_bytes = 1;
+    request.isolation_level = i8::from(wanted.isolation == Isolation::ReadCommitted);
     request.max_bytes = 16 * 1024 * 1024;
     request.session_id = 0;
     request.session_epoch = -1;
@@ -255,6 +273,7 @@ fn fetch_request(topic: &MetadataResponseTopic, wanted: Wanted) -> FetchRequest 
 fn decode(
     bytes: &Bytes,
     wanted: Wanted,
+    mut uncommitted: Uncommitted,
     found: &mut Answer,
 ) -> Result<(), model::batch::BatchError> {
     let mut scratch = Vec::new();
@@ -262,7 +281,7 @@ fn decode(
         // The last batch of an answer may be cut short: it comes whole with the next fetch.
         let Ok((info, batch)) = batch else { break };
         found.next_offset = info.last_offset().to_wire() + 1;
-        if info.is_control {
+        if uncommitted.has(&info) {
             continue;
         }
         for record in Records::open(batch, &info, &mut scratch)? {

@@ -75,7 +75,7 @@ fn show(record: &Value, format: Format) -> Result<(), Failure> {
     }
     let text = |value: &Value| {
         let text = value["text"].as_str().or(value["data"].as_str());
-        text.unwrap_or("-").to_owned()
+        output::printable(text.unwrap_or("-"))
     };
     output::line(&format!(
         "{} {}/{} {} {}",

@@ -219,7 +219,12 @@ const ROWS: &[Row] = &[
         Kind::Denied,
         "log in with the password of the token's user, or as an administrator",
     ),
-    (87, "INVALID_RECORD", Kind::Failed, ""),
+    (
+        87,
+        "INVALID_RECORD",
+        Kind::Failed,
+        "`rapidmq topic describe TOPIC` shows the rules of the topic; a compacted one needs keys",
+    ),
     (
         89,
         "THROTTLING_QUOTA_EXCEEDED",
