@@ -23,7 +23,7 @@ use crate::query::Query;
 /// Clients of Confluent's REST Proxy send the same list of records under this type.
 const KAFKA_REST_JSON: &str = "application/vnd.kafka.json.";
 
-/// A request that may be answered.
+/// A validated request.
 pub(crate) struct Ask {
     pub(crate) desk: Rc<Desk>,
     pub(crate) visitor: Rc<Visitor>,

@@ -25,7 +25,7 @@ use crate::desk::Desk;
 
 /// Bytes of lines that are stored as one batch. It must fit the default `max.message.bytes` of 1 MiB.
 const TOGETHER_BYTES: usize = 960 << 10;
-/// Up to here every whole number is one of 64 bits with a point, too.
+/// Every integer up to this value is exact in an `f64`.
 const EXACT: f64 = 9_007_199_254_740_992.0;
 /// Bytes that are decompressed before other requests get a turn.
 const INFLATE_STEP_BYTES: usize = 256 << 10;
@@ -193,7 +193,7 @@ impl Lines {
                 lines.extend(Some(last).filter(|line| !line.trim_ascii().is_empty()));
                 return Ok(lines);
             }
-            // What came meanwhile is stored with them, which is one wait for the device instead of two.
+            // Include lines that arrived meanwhile, which saves a second wait for the disk.
             let has_room = lines.len() < max && bytes < TOGETHER_BYTES;
             if !lines.is_empty() && has_room && !self.is_over && self.take_ready()? {
                 taken = lines;

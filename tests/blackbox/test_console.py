@@ -255,6 +255,19 @@ def test_a_group_is_moved_with_its_effect_in_words_and_back(tab, port):
     wait_until("back", lambda: committed() == before)
 
 
+def test_a_group_that_never_committed_is_moved_in_a_topic_that_one_names(tab, broker, port):
+    consumer = Consumer({"bootstrap.servers": broker.address, "group.id": "never", "auto.offset.reset": "earliest", "enable.auto.commit": False})
+    consumer.subscribe(["orders"])
+    assert consumer.poll(30)
+    consumer.close()
+    wait_until("the group is empty", lambda: port.get("/v1/groups/never")["state"] == "Empty")
+    tab.goto("/groups/never")
+    tab.get_by_role("button", name="Move offsets…").click()
+    tab.get_by_role("dialog").get_by_label("Topic", exact=True).fill("orders")
+    tab.get_by_role("button", name="Move offsets", exact=True).click()
+    wait_until("moved", lambda: len(port.get("/v1/groups/never")["partitions"]) == 3)
+
+
 def test_the_address_of_an_old_record_opens_it(tab, port):
     for number in range(120):
         assert port.ask("POST", "/v1/topics/fills/records", f"fill {number}")[0] == 200

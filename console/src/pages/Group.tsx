@@ -113,7 +113,7 @@ function Move({ path, name, topics, members, onClose }: { path: string; name: st
   const [to, aim] = useState<To>('time')
   const [value, set] = useState(soon)
   const at = place(to, value)
-  const body = at === null ? null : { to: at, ...(topic ? { topics: [topic] } : {}) }
+  const body = at === null || (topics.length === 0 && !topic) ? null : { to: at, ...(topic ? { topics: [topic] } : {}) }
   const { plan, problem } = usePlan(`${path}/offsets`, 'POST', body)
   const steps = (plan?.plan ?? []).map((step) => ({ what: step.what, before: step.before as number | null, after: step.after as number }))
   const again = steps.reduce((sum, step) => sum + Math.max(0, (step.before ?? step.after) - step.after), 0)
@@ -131,7 +131,9 @@ function Move({ path, name, topics, members, onClose }: { path: string; name: st
     <Dialog title={t('Move offsets of {{name}}', { name })} action={t('Move offsets')} onClose={onClose} onDone={move} isReady={plan !== null && !problem} note={t('You can undo this for 10 min.')}>
       <div className="bar wrap">
         <label className="field"><span>{t('Topic')}</span>
-          <select value={topic} translate="no" onChange={(event) => pick(event.target.value)}><option value="">{t('all')}</option>{topics.map((one) => <option key={one}>{one}</option>)}</select>
+          {topics.length === 0
+            ? <input value={topic} translate="no" onChange={(event) => pick(event.target.value)} />
+            : <select value={topic} translate="no" onChange={(event) => pick(event.target.value)}><option value="">{t('all')}</option>{topics.map((one) => <option key={one}>{one}</option>)}</select>}
         </label>
         <span className="muted">{t('to')}</span>
         <Choice name={t('To')} value={to} onChange={change} all={{ time: t('Time'), start: t('Start'), end: t('End'), offset: t('Offset'), by: t('By ±') }} />
