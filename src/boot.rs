@@ -22,7 +22,7 @@ use model::meter::table::CoreMeters;
 use shards::disk::ballast::{self, Ballast};
 use shards::disk::{DirectoryLock, LockError};
 use shards::{CoreConfig, Limit, ListenError, MachineError, Running, StartConfig, StartError};
-use storage::exec::Recovered;
+use storage::recovery::Recovered;
 use storage::{StallLimits, Store, StoreConfig};
 
 mod advertise;
@@ -100,7 +100,7 @@ pub(crate) struct ServeConfig {
     /// Bytes of one journal file, multiple of 4096.
     pub(crate) journal_bytes: u64,
     /// Write buffer bytes per core; a share of the machine's memory if `None`.
-    pub(crate) tail_bytes_max: Option<usize>,
+    pub(crate) write_buffer_bytes_max: Option<usize>,
     /// Bytes per core of the read cache.
     pub(crate) cache_bytes_max: usize,
     /// How long a write may be in flight before the disk counts as failed.
@@ -133,7 +133,7 @@ impl Default for ServeConfig {
             broker: BrokerConfig::default(),
             kafka: KafkaConfig::default(),
             journal_bytes: 64 << 20,
-            tail_bytes_max: None,
+            write_buffer_bytes_max: None,
             cache_bytes_max: 64 << 20,
             stall_fence: StallLimits::default().fence,
             ballast_bytes_max: 0,
@@ -441,7 +441,7 @@ fn cores(
         let seed = identity::random_seed().map_err(system("random seed"))?;
         let secret = secrets::random().map_err(system("random seed"))?;
         let store = StoreConfig {
-            tail_bytes_max: share.tail_bytes,
+            write_buffer_bytes_max: share.tail_bytes,
             open_files_max: share.open_files,
             ..store_config(config, recovered.shard, seed)
         };
@@ -475,7 +475,7 @@ impl Share {
     fn of(config: &ServeConfig, cores: u16) -> Self {
         let tail_bytes = || share::tail_bytes(share::memory(), cores);
         Self {
-            tail_bytes: config.tail_bytes_max.unwrap_or_else(tail_bytes),
+            tail_bytes: config.write_buffer_bytes_max.unwrap_or_else(tail_bytes),
             open_files: share::open_files(Limit::of_open_files(cores).allowed, cores),
         }
     }

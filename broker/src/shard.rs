@@ -245,7 +245,7 @@ impl Shard {
             Input::Answered { ticket, reply } => self.handle_answered(now, ticket, reply),
             Input::Timeout => self.handle_timeout(now)?,
             Input::RoundEnd => {
-                self.store.seal_round(now);
+                self.store.close_round(now);
                 self.retries.begin_round();
             }
         }

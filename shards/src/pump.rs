@@ -52,7 +52,7 @@ const LINGER: Duration = Duration::from_secs(1);
 /// The pure machine a core runs; [`broker::Shard`] in production.
 pub trait Machine {
     /// Shows what it is about to be fed, of which [`COMMANDS_AHEAD`] count: it may read beforehand what they need.
-    fn anticipate<'a>(&self, commands: impl Iterator<Item = &'a Command>) {
+    fn prefetch<'a>(&self, commands: impl Iterator<Item = &'a Command>) {
         drop(commands);
     }
     /// Feeds one event; runs to completion.
@@ -90,8 +90,8 @@ pub trait Machine {
 }
 
 impl Machine for broker::Shard {
-    fn anticipate<'a>(&self, commands: impl Iterator<Item = &'a Command>) {
-        broker::Shard::anticipate(self, commands);
+    fn prefetch<'a>(&self, commands: impl Iterator<Item = &'a Command>) {
+        broker::Shard::prefetch(self, commands);
     }
 
     fn handle(&mut self, now: Now, input: Input) -> Result<(), Fatal> {
@@ -407,7 +407,7 @@ impl<M: Machine> Pump<M> {
                 if taken % COMMANDS_AHEAD == 0
                     && let Some(waiting) = self.mesh.waiting(peer, COMMANDS_AHEAD)
                 {
-                    self.machine.anticipate(waiting.commands());
+                    self.machine.prefetch(waiting.commands());
                 }
                 let Some(message) = self.mesh.receive(peer) else {
                     break;
@@ -554,7 +554,7 @@ impl<M: Machine> Pump<M> {
             self.take_news(connection);
         }
         while !self.commands.is_empty() {
-            self.machine.anticipate(self.commands.iter());
+            self.machine.prefetch(self.commands.iter());
             for _ in 0..COMMANDS_AHEAD {
                 let Some((ticket, command)) = self.commands.pop() else {
                     break;

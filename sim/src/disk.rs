@@ -10,7 +10,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use model::ids::ShardId;
 use model::prng::Prng;
-use storage::exec::{Disk, MemoryDisk, MemoryIo};
+use storage::disk::{Disk, MemoryDisk};
+use storage::io::MemoryIo;
 use storage::{FileOp, Io, IoId, IoOutcome};
 
 /// Completed writes that a lying disk loses in a crash.

@@ -229,7 +229,7 @@ impl World {
     fn open_core(&mut self, shard: ShardId, shards: u16) -> Result<Shard, String> {
         let now = self.now();
         let recovered =
-            storage::exec::recover(self.disk.durable_mut(), shard, now.wall.as_millis())
+            storage::recovery::recover(self.disk.durable_mut(), shard, now.wall.as_millis())
                 .map_err(|error| format!("start {}, core {shard}: {error}", self.starts))?;
         let seed = self.prng.next_u64();
         let store_config = StoreConfig {

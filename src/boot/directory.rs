@@ -12,10 +12,11 @@ use model::ids::BrokerId;
 use model::limits::BLOCK_BYTES;
 use shards::disk::FsDisk;
 use storage::IoError;
-use storage::exec::{Disk, Recovered};
+use storage::disk::Disk;
 use storage::format::FormatError;
 use storage::format::layout::{PARTITIONS, SUPERBLOCK_A, SUPERBLOCK_B, parse_core_dir};
 use storage::format::superblock::Superblock;
+use storage::recovery::Recovered;
 
 use super::{ServeConfig, identity};
 

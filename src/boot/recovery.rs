@@ -1,7 +1,7 @@
 //! Recovery of every core, before anything serves.
 //!
 //! Owns: one thread per core, so that a start takes as long as the slowest core, not the sum.
-//! Never: decides about data; `storage::exec` does.
+//! Never: decides about data; `storage::recovery` does.
 //! Invariants: the broker registers only after every core is known to have been stopped in order or not.
 //! Source: docs/design/recovery.md#steps; docs/design/kafka.md#leader-epochs (epochs rise after an unclean stop).
 
@@ -9,7 +9,8 @@ use std::path::Path;
 
 use model::ids::ShardId;
 use shards::disk::FsDisk;
-use storage::exec::{self, RecoverError, Recovered};
+use storage::recovery;
+use storage::recovery::{RecoverError, Recovered};
 
 /// Why a core could not be recovered.
 #[derive(Debug, thiserror::Error)]
@@ -73,7 +74,7 @@ pub(super) fn recover_all(
 /// A start does not fail because of them.
 pub(super) fn remove_orphans(data_dir: &Path, recovered: &[Recovered]) {
     let now_ms = shards::read_wall().as_millis();
-    match exec::remove_orphans(&mut FsDisk::new(data_dir), recovered, now_ms) {
+    match recovery::remove_orphans(&mut FsDisk::new(data_dir), recovered, now_ms) {
         Ok(removed) => {
             for path in removed {
                 tracing::info!(path, "unreferenced file removed");
@@ -85,7 +86,7 @@ pub(super) fn remove_orphans(data_dir: &Path, recovered: &[Recovered]) {
 
 fn recover(data_dir: &Path, shard: ShardId) -> Result<Recovered, RecoveryError> {
     let mut disk = FsDisk::new(data_dir);
-    let recovered = exec::recover(&mut disk, shard, shards::read_wall().as_millis())
+    let recovered = recovery::recover(&mut disk, shard, shards::read_wall().as_millis())
         .map_err(|source| RecoveryError::Core { shard, source })?;
     report(&recovered);
     Ok(recovered)

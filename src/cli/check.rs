@@ -12,7 +12,8 @@ use control::MetadataSeverity;
 use rustix::io::Errno;
 use serde_json::json;
 use shards::disk::LockError;
-use storage::exec::{self, CheckReport, Finding, Severity, Verdict};
+use storage::check::{CheckReport, Verdict, check};
+use storage::recovery::{Finding, Severity};
 
 use super::failure::{Failure, Kind};
 use super::output::{self, Format, Listing};
@@ -43,7 +44,7 @@ pub(crate) fn run(args: &Check) -> Result<(), Failure> {
             .why("no broker ever used it")
             .fix(NAME_IT));
     }
-    let mut report = exec::check(&disk);
+    let mut report = check(&disk);
     add_metadata(&args.data_dir, &mut report);
     output::read_or_not(print(args, &report))?;
     match report.verdict() {

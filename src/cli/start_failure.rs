@@ -12,7 +12,7 @@ use raft_host::RestoreError;
 use rustix::io::Errno;
 use shards::disk::LockError;
 use shards::{ListenError, MachineError};
-use storage::exec::RecoverError;
+use storage::recovery::RecoverError;
 
 use super::failure::{Failure, Kind};
 use super::remedy::{self, Remedy, errno};

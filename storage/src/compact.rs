@@ -8,9 +8,9 @@
 
 mod keys;
 mod output;
+mod progress;
 mod reading;
 mod sieve;
-mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,35 +19,19 @@ use model::ids::{ProducerEpoch, ProducerId, TopicPartition};
 use model::offset::Offset;
 use model::prng::Prng;
 
-use crate::exec::Disk;
-use crate::exec::recovered::RecoveredSegment;
+use crate::disk::{IoError, Workshop};
 use crate::format::{FormatError, Uid};
-use crate::io::IoError;
+use crate::ids::LogId;
+use crate::log::SealedSegment;
 use crate::log::transactions::Aborted;
-use crate::store::LogId;
 use keys::Keys;
 use output::{Origin, Output};
+pub use progress::Progress;
 use reading::Reading;
 use sieve::{Fate, Sieve};
-pub use watch::Watch;
 
 /// errno of bytes that are not what they should be (`EBADMSG`).
 const EBADMSG: i32 = 74;
-
-/// A data directory in which new files are written piece by piece, while cores serve from others.
-pub trait Workshop: Disk {
-    /// Adds bytes to the end of a file. The first ones create it, and its directories.
-    ///
-    /// # Errors
-    /// The device failed or is full.
-    fn append(&mut self, path: &str, bytes: &[u8]) -> Result<(), IoError>;
-
-    /// Makes a file durable that was appended to, and its name.
-    ///
-    /// # Errors
-    /// The device failed.
-    fn finish(&mut self, path: &str) -> Result<(), IoError>;
-}
 
 /// A sealed segment that is to be replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,14 +80,14 @@ pub struct Job {
     /// For the uids of new files, and against keys that were chosen to collide.
     pub seed: u64,
     /// Progress and rate limit.
-    pub watch: Watch,
+    pub progress: Progress,
 }
 
 /// Writes the new segments. Each takes the place of whole old ones, and they may do so one after the other, oldest first.
 ///
 /// # Errors
 /// The device failed or is full, or an old segment is damaged or gone. Nothing is left behind.
-pub fn compact<W: Workshop>(disk: &mut W, job: &Job) -> Result<Vec<RecoveredSegment>, IoError> {
+pub fn compact<W: Workshop>(disk: &mut W, job: &Job) -> Result<Vec<SealedSegment>, IoError> {
     let mut work = Work {
         job,
         prng: Prng::new(job.seed),
@@ -126,7 +110,7 @@ pub fn compact<W: Workshop>(disk: &mut W, job: &Job) -> Result<Vec<RecoveredSegm
 struct Work<'j> {
     job: &'j Job,
     prng: Prng,
-    made: Vec<RecoveredSegment>,
+    made: Vec<SealedSegment>,
     open: Option<Output>,
 }
 

@@ -7,6 +7,7 @@
 //! Source: reliability.md 2.2, ADR-0004.
 
 pub mod chain;
+pub mod checksum;
 pub mod compacted;
 pub mod ends;
 pub mod frame;
@@ -14,7 +15,6 @@ pub mod index_file;
 pub mod journal;
 pub mod layout;
 pub mod manifest;
-pub mod sealed;
 pub mod segment;
 pub mod snapshot;
 pub mod superblock;

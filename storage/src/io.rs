@@ -6,23 +6,20 @@
 //! is relative to the data directory.
 //! Source: architecture.md A3, reliability.md 2.1.
 
-pub(crate) mod pieces;
+pub(crate) mod alarm;
+mod memory;
+pub(crate) mod outbox;
 
 use bytes::Bytes;
 use model::limits::BLOCK_BYTES;
 
-pub use pieces::Pieces;
+pub use memory::{AMPLE_BYTES, MemoryIo};
 
+use crate::buffers::Pieces;
 use crate::compact::Job;
-use crate::exec::recovered::RecoveredSegment;
-
-/// Correlates an [`Io`] with its completion.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct IoId(pub u64);
-
-/// A file as the store names it; the shell maps it to a descriptor after `Create` or `Open`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct FileKey(pub u64);
+use crate::disk::IoError;
+use crate::ids::{FileKey, IoId};
+use crate::log::SealedSegment;
 
 /// Bytes that a file gets at its start with its creation, at most: both copies of a segment's header.
 pub const HEAD_BYTES_MAX: usize = 2 * BLOCK_BYTES;
@@ -146,7 +143,7 @@ pub enum IoOutcome {
         len: u64,
     },
     /// `Compact`: the new segments, durable and named by nothing.
-    Compacted(Vec<RecoveredSegment>),
+    Compacted(Vec<SealedSegment>),
     /// `Space`.
     Space {
         /// Bytes free for this process.
@@ -156,21 +153,4 @@ pub enum IoOutcome {
     },
     /// It failed; never retried (A10).
     Failed(IoError),
-}
-
-/// Why an [`Io`] failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum IoError {
-    /// EIO and everything unexpected; carries errno.
-    #[error("device error (errno {0})")]
-    Device(i32),
-    /// ENOSPC or EDQUOT.
-    #[error("no space left")]
-    NoSpace,
-    /// Fewer bytes written than asked for.
-    #[error("short write")]
-    Short,
-    /// ENOENT.
-    #[error("file not found")]
-    NotFound,
 }

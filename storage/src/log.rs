@@ -9,14 +9,18 @@
 pub mod epochs;
 pub mod index;
 pub mod producers;
+mod sealed;
 pub(crate) mod segment;
 pub(crate) mod state;
-pub(crate) mod tail;
 pub mod transactions;
+pub(crate) mod write_buffer;
 
 use bytes::Bytes;
+use model::batch::{BatchInfo, Marker};
 use model::offset::{LeaderEpoch, Offset};
 use smallvec::SmallVec;
+
+pub use sealed::SealedSegment;
 
 /// When an append counts as stored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -160,4 +164,9 @@ pub struct LogExtent {
     pub bytes: u64,
     /// Timestamp of the newest batch, ms; `None` if there is none, or none with a timestamp.
     pub newest: Option<i64>,
+}
+
+/// What a batch says if it ends a transaction.
+pub(crate) fn marker_of(batch: &[u8], info: &BatchInfo) -> Option<Marker> {
+    Marker::read(batch, info).ok().flatten()
 }

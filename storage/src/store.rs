@@ -5,11 +5,7 @@
 //! Invariants: I1 to I9.
 //! Source: reliability.md section 2.
 
-mod ahead;
-mod alarm;
 mod append;
-pub(crate) mod arena;
-pub(crate) mod cache;
 mod commit;
 mod compaction;
 mod completion;
@@ -23,7 +19,7 @@ mod lookup;
 mod manifest;
 mod open;
 mod open_files;
-pub(crate) mod outbox;
+mod prefetch;
 mod pressing;
 mod read;
 mod retention;
@@ -44,52 +40,41 @@ use model::ids::{ProducerId, ShardId, TopicPartition};
 use model::meter::table::StoreMeters;
 use model::offset::{LeaderEpoch, Offset};
 use model::prng::Prng;
-use model::table::{Number, Table};
+use model::table::Table;
 use model::time::Now;
 
-use crate::io::{Io, IoId, IoOutcome};
+use crate::buffers::ReadBudget;
+use crate::buffers::arena::{Arena, Gather};
+use crate::cache::BlockCache;
+use crate::ids::{IoId, LogId, SegmentAt};
+use crate::io::alarm::{Alarm, SpaceLimits, StallLimits};
+use crate::io::outbox::Outbox;
+use crate::io::{Io, IoOutcome};
 use crate::log::producers::ProducerState;
-use crate::log::state::{Hole, Log};
+use crate::log::state::Log;
 use crate::log::transactions::Aborted;
 use crate::log::{Admit, LogBounds, LogExtent, ReadOutcome, TimeLookup};
 use model::wire::Writer;
 
-pub(crate) use append::marker_of;
-
-pub use alarm::{Alarm, SpaceLevel, SpaceLimit, SpaceLimits, StallLimits};
-use arena::{Arena, Gather};
-use cache::BlockCache;
 use derived::Desk;
 use index_load::IndexLoads;
 use journal::Journal;
 use manifest::Manifest;
 use open_files::OpenFiles;
-use outbox::{Outbox, SegmentAt};
 use read::Reads;
 use retention::RetentionCursor;
 use segments::Opening;
 use space::SpaceWatch;
-use stall::StallWatch;
+use stall::Watchdog;
 use stop::StopPhase;
 use timers::Timers;
 
 /// The journal takes no more batches while so many times the tail memory waits for segments: durable appends then
 /// wait for their segments, at the speed of which data can be put away at all.
-const HOLD_TAILS: usize = 2;
+const HOLD_FACTOR: usize = 2;
 
 /// Appends are refused from so many times the tail memory on, also those that wait for nothing.
-const REFUSE_TAILS: usize = 4;
-
-/// A log inside one store. Never reused, also not after a delete (I13).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LogId(pub u64);
-
-impl Number for LogId {
-    #[inline]
-    fn number(self) -> u64 {
-        self.0
-    }
-}
+const REFUSE_FACTOR: usize = 4;
 
 /// Sizes of one store.
 #[derive(Clone, Debug)]
@@ -102,10 +87,10 @@ pub struct StoreConfig {
     pub journal_first_bytes: u64,
     /// Bytes of batch data that may wait in memory for its segment, all partitions together. From twice as much on
     /// the journal takes no more, from four times as much on nothing is appended.
-    pub tail_bytes_max: usize,
+    pub write_buffer_bytes_max: usize,
     /// Milliseconds after which waiting data is written to its segment, if nothing else asked for it: they keep the files
     /// of the journal that hold it.
-    pub tail_age_ms: u64,
+    pub write_buffer_age_ms: u64,
     /// Bytes of the read cache.
     pub cache_bytes_max: usize,
     /// Segment files open at once.
@@ -128,8 +113,8 @@ impl Default for StoreConfig {
             shard: ShardId::new(0),
             journal_bytes: 128 << 20,
             journal_first_bytes: 8 << 20,
-            tail_bytes_max: 64 << 20,
-            tail_age_ms: 60_000,
+            write_buffer_bytes_max: 64 << 20,
+            write_buffer_age_ms: 60_000,
             cache_bytes_max: 64 << 20,
             open_files_max: 2_000,
             manifest_bytes: 1 << 20,
@@ -163,15 +148,6 @@ pub enum StoreEvent {
     LogStartMoved(LogId),
     /// An operator must hear of this.
     Alarm(Alarm),
-}
-
-/// How much a read may return.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ReadBudget {
-    /// Bytes at most.
-    pub bytes_max: usize,
-    /// Return the first batch whole even if it is larger.
-    pub at_least_one: bool,
 }
 
 /// All logs of one core.
@@ -220,7 +196,7 @@ pub struct Store {
     retention: RetentionCursor,
     compactor: compaction::Compactor,
     space: SpaceWatch,
-    stall: StallWatch,
+    stall: Watchdog,
     stop: StopPhase,
     /// Lookups that wait for the device.
     resumes: VecDeque<lookup::Resume>,
@@ -349,7 +325,7 @@ impl Store {
         id: LogId,
         batch: BytesMut,
         info: &BatchInfo,
-    ) -> Result<Appended, crate::IoError> {
+    ) -> Result<Appended, crate::disk::IoError> {
         self.append_batch(now, id, batch, info)
     }
 
@@ -400,7 +376,7 @@ impl Store {
     }
 
     /// Closes the present group, if writes may be started. The shell calls it once per round, after all inputs.
-    pub fn seal_round(&mut self, now: Now) {
+    pub fn close_round(&mut self, now: Now) {
         self.proceed_stop(now);
         self.flush_listed(now);
         self.seal_journal(now);
@@ -419,12 +395,19 @@ impl Store {
     /// Whether so much waits for its segment that appends are better refused: segments do not keep up.
     #[must_use]
     pub fn is_overfull(&self) -> bool {
-        self.unflushed_bytes > self.config.tail_bytes_max.saturating_mul(REFUSE_TAILS)
+        self.unflushed_bytes
+            > self
+                .config
+                .write_buffer_bytes_max
+                .saturating_mul(REFUSE_FACTOR)
     }
 
     /// Whether so much waits that the journal takes no more, because segments can be written and something ends soon.
     fn is_pressed(&self) -> bool {
-        let held = self.config.tail_bytes_max.saturating_mul(HOLD_TAILS);
+        let held = self
+            .config
+            .write_buffer_bytes_max
+            .saturating_mul(HOLD_FACTOR);
         let is_moving = self.space.may_allocate() && self.outbox.under_way() > 0;
         self.unflushed_bytes > held && is_moving
     }

@@ -10,7 +10,8 @@ use bytes::BytesMut;
 use model::batch::BatchInfo;
 use model::ids::{PartitionId, ShardId, TopicId, TopicPartition};
 use model::time::Now;
-use storage::exec::{MemoryDisk, recover};
+use storage::disk::MemoryDisk;
+use storage::recovery::recover;
 use storage::{Io, LogConfig, LogId, Store, StoreConfig, StoreEvent};
 
 use super::sink::Sink;
@@ -83,7 +84,7 @@ pub(super) fn group(logs: u32, records: u32) -> Result<Box<dyn Hot>, HotError> {
 impl Group {
     /// Ends a round, runs the store's I/O and returns its amount.
     fn round(&mut self) -> Result<usize, HotError> {
-        self.store.seal_round(self.now);
+        self.store.close_round(self.now);
         while let Some(io) = self.store.poll_io() {
             self.ios.push(io);
         }

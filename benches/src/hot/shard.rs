@@ -283,7 +283,7 @@ impl Hot for Spread {
                 appending.command(u32::try_from(partition).unwrap_or(0))
             })
             .collect();
-        appending.rig.shard.anticipate(commands.iter());
+        appending.rig.shard.prefetch(commands.iter());
         for command in commands {
             appending.rig.send(command)?;
         }

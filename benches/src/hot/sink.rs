@@ -6,7 +6,7 @@
 //! Invariants: outcomes are those of a device with room; only files from recovery can be opened.
 //! Source: ARCHITECTURE.md#invariants (A3).
 
-use storage::exec::{Disk, MemoryDisk};
+use storage::disk::{Disk, MemoryDisk};
 use storage::{FileOp, Io, IoError, IoId, IoOutcome};
 
 /// Free bytes of the device.

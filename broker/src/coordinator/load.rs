@@ -12,8 +12,7 @@ use model::batch::{BatchError, Batches, Marker, Records};
 use model::ids::TopicPartition;
 use model::offset::Offset;
 use model::time::{Now, Timestamp};
-use storage::store::ReadBudget;
-use storage::{LogId, ReadOutcome, Store};
+use storage::{LogId, ReadBudget, ReadOutcome, Store};
 
 use super::{Guest, Host, Replayed, Topics};
 

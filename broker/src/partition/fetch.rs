@@ -12,8 +12,7 @@ use model::ids::ProducerId;
 use model::limits;
 use model::offset::Offset;
 use model::time::Now;
-use storage::store::ReadBudget;
-use storage::{ReadOutcome, Store};
+use storage::{ReadBudget, ReadOutcome, Store};
 
 use super::{FetchNeed, Partition, Visible};
 

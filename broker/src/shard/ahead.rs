@@ -19,7 +19,7 @@ const WORTH_FROM: usize = 256;
 impl Shard {
     /// Prefetches partition state for the first [`COMMANDS_AHEAD`] commands, so that their cache
     /// misses overlap. Call it before handling them.
-    pub fn anticipate<'a>(&self, commands: impl Iterator<Item = &'a Command>) {
+    pub fn prefetch<'a>(&self, commands: impl Iterator<Item = &'a Command>) {
         if self.directory.len() < WORTH_FROM {
             return;
         }
@@ -38,6 +38,6 @@ impl Shard {
         }
         let partitions = logs.iter().filter_map(|log| self.directory.get(*log));
         std::hint::black_box(partitions.fold(0, |seen, partition| seen ^ partition.touch()));
-        self.store.anticipate(&logs);
+        self.store.prefetch(&logs);
     }
 }

@@ -18,8 +18,7 @@ use model::batch::{BatchBuilder, Batches, NewRecord, Records};
 use model::ids::{PartitionId, ShardId};
 use model::offset::Offset;
 use model::time::Now;
-use storage::store::ReadBudget;
-use storage::{LogId, ReadOutcome};
+use storage::{LogId, ReadBudget, ReadOutcome};
 
 use super::proposals::Pending;
 use super::stop::Phase;

@@ -417,7 +417,7 @@ fn looking_ahead_among_many_partitions_changes_nothing() {
         to("t", 299),
     ];
     let before = format!("{:?}", rig.shard());
-    rig.shard().anticipate(commands.iter());
+    rig.shard().prefetch(commands.iter());
     assert_eq!(format!("{:?}", rig.shard()), before);
     let count = commands.len();
     rig.crowd(commands);

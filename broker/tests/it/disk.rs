@@ -8,7 +8,8 @@
 use std::collections::VecDeque;
 
 use model::prng::Prng;
-use storage::exec::{Disk, MemoryDisk, MemoryIo};
+use storage::disk::{Disk, MemoryDisk};
+use storage::io::MemoryIo;
 use storage::{FileOp, Io, IoError, IoId, IoOutcome};
 
 /// Which I/O waits for [`TestDisk::release`].

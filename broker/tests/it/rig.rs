@@ -18,7 +18,7 @@ use model::fatal::Fatal;
 use model::ids::{BrokerId, ConnectionId, MetaIndex, ShardId};
 use model::meter::table::CoreMeters;
 use model::time::{Instant, Now, Timestamp};
-use storage::exec::recover;
+use storage::recovery::recover;
 use storage::{Store, StoreConfig};
 
 use crate::disk::{Hold, TestDisk};
@@ -284,7 +284,7 @@ impl Rig {
         let heap = allocation_counter::measure(|| {
             // As the shell does.
             if let Input::Command { command, .. } = &input {
-                self.shard.anticipate(std::iter::once(command));
+                self.shard.prefetch(std::iter::once(command));
             }
             outcome = self.shard.handle(self.now, input);
         });
@@ -415,8 +415,8 @@ fn start(
         shard: SHARD,
         journal_bytes: 1 << 20,
         journal_first_bytes: 256 << 10,
-        tail_bytes_max: 4 << 20,
-        tail_age_ms: 5_000,
+        write_buffer_bytes_max: 4 << 20,
+        write_buffer_age_ms: 5_000,
         cache_bytes_max: 1 << 20,
         manifest_bytes: 64 << 10,
         extent_bytes: (64 << 10, 1 << 20),

@@ -12,7 +12,7 @@ use api::metadata::TopicFilter;
 use api::{Command, GroupReply, ProducerCommand, ProducerReply, Reply, TopicCommand, TopicReply};
 use broker::CoreMessage;
 use model::ids::ShardId;
-use storage::exec::recover;
+use storage::recovery::recover;
 
 use crate::ask::{batch, fetch, named};
 use crate::disk::Hold;

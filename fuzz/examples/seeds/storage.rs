@@ -5,7 +5,7 @@ use model::ids::{BrokerId, PartitionId, ShardId, TopicId, TopicPartition};
 use model::offset::{LeaderEpoch, Offset};
 use model::wire::Writer;
 use storage::LogId;
-use storage::format::frame::{Beside, Frame, FrameKind};
+use storage::format::frame::{CrossMark, Frame, FrameKind};
 use storage::format::index_file::{Entry, IndexFile};
 use storage::format::journal::{
     AppendEntry, GroupBuilder, GroupPlace, JournalHeader, SegDurableEntry,
@@ -137,7 +137,7 @@ fn frame() -> Frame {
         count: 0,
         body_len: 0,
         flags: 0,
-        beside: Beside::default(),
+        cross_mark: CrossMark::default(),
     }
 }
 

@@ -149,7 +149,7 @@ fn attempt(root: &Path, op: &FileOp, target: &Target) -> io::Result<Done> {
             done(*len)
         }
         FileOp::Compact(job) => {
-            let mut disk = FsDisk::of_running(root, &job.watch);
+            let mut disk = FsDisk::of_running(root, &job.progress);
             let made = compact(&mut disk, job).map_err(errno_of)?;
             Ok((IoOutcome::Compacted(made), None))
         }

@@ -17,8 +17,8 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use rustix::fs::Advice;
-use storage::compact::Watch;
-use storage::exec::{DirEntry, Disk};
+use storage::compact::Progress;
+use storage::disk::{DirEntry, Disk};
 use storage::{IoError, Workshop};
 
 use super::files::{create, create_directories, remove, resolve, sync_parent};
@@ -73,9 +73,9 @@ impl FsDisk {
 
     /// The directory `root` of a running broker, for a compaction: what is read there is durable.
     #[must_use]
-    pub(crate) fn of_running(root: &Path, watch: &Watch) -> Self {
+    pub(crate) fn of_running(root: &Path, progress: &Progress) -> Self {
         let mut disk = Self::new(root);
-        disk.throttle = Some(Throttle::new(watch.clone()));
+        disk.throttle = Some(Throttle::new(progress.clone()));
         disk.is_flushed.set(true);
         disk
     }
@@ -235,7 +235,7 @@ impl Disk for FsDisk {
         })
     }
 
-    fn expect(&self, path: &str, parts: &[Range<u64>]) {
+    fn prefetch(&self, path: &str, parts: &[Range<u64>]) {
         // What cannot be read is told by the read.
         if self.ensure_flushed().is_err() {
             return;

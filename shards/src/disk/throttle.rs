@@ -13,7 +13,7 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use model::time::Instant;
-use storage::compact::Watch;
+use storage::compact::Progress;
 
 use crate::clock::Clock;
 
@@ -25,17 +25,17 @@ const NANOS: u128 = 1_000_000_000;
 /// Slows one compaction down.
 #[derive(Debug)]
 pub(super) struct Throttle {
-    watch: Watch,
+    progress: Progress,
     clock: Clock,
     /// The time before this has paid for earlier bytes.
     paid_until: Cell<Instant>,
 }
 
 impl Throttle {
-    pub(super) fn new(watch: Watch) -> Self {
+    pub(super) fn new(progress: Progress) -> Self {
         let clock = Clock::new();
         Self {
-            watch,
+            progress,
             clock,
             paid_until: Cell::new(clock.instant()),
         }
@@ -47,7 +47,7 @@ impl Throttle {
         loop {
             let now = self.clock.instant();
             let passed = now.since(self.paid_until.replace(now));
-            match pay(&mut debt, passed, self.watch.rate()) {
+            match pay(&mut debt, passed, self.progress.rate()) {
                 Some(pause) => std::thread::park_timeout(pause),
                 None => return,
             }

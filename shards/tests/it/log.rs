@@ -26,8 +26,7 @@ use model::ids::{BrokerId, PartitionId, TopicId};
 use model::offset::Offset;
 use model::time::{Instant, Now};
 use shards::{Birth, CoreConfig, Listeners, Running, StartConfig};
-use storage::exec;
-use storage::{StallLimits, Store, StoreConfig};
+use storage::{StallLimits, Store, StoreConfig, recovery};
 
 use crate::rig::{Client, PATIENCE};
 use crate::solo::Solo;
@@ -234,7 +233,7 @@ impl Ledger {
             let birth = move |birth: Birth<'_>| {
                 let mut disk = shards::disk::FsDisk::new(birth.data_dir);
                 let recovered =
-                    exec::recover(&mut disk, birth.shard, birth.now.wall.as_millis()).unwrap();
+                    recovery::recover(&mut disk, birth.shard, birth.now.wall.as_millis()).unwrap();
                 let config = StoreConfig {
                     journal_bytes: 1 << 20,
                     shard: birth.shard,

@@ -12,8 +12,8 @@ use rustix::io::Errno;
 use shards::disk::LockError;
 use shards::{Limit, ListenError, MachineError, StartError};
 use storage::IoError;
-use storage::exec::RecoverError;
 use storage::format::FormatError;
+use storage::recovery::RecoverError;
 
 use super::of;
 use crate::boot::BootError;

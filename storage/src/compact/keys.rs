@@ -15,8 +15,7 @@ use model::prng::Prng;
 use super::reading::Reading;
 use super::sieve::is_aborted;
 use super::{Job, Source};
-use crate::exec::Disk;
-use crate::io::IoError;
+use crate::disk::{Disk, IoError};
 
 /// Newest offsets by key.
 pub(super) struct Keys {

@@ -12,15 +12,15 @@ use model::limits::BLOCK_BYTES;
 use model::offset::{LeaderEpoch, Offset};
 use model::wire::Writer;
 
-use super::{Source, Workshop};
-use crate::exec::recovered::RecoveredSegment;
+use super::Source;
+use crate::disk::{IoError, Workshop};
 use crate::format::compacted::{Seen, encode_header};
 use crate::format::layout::segment_path;
 use crate::format::segment::{FIRST_GROUP_POSITION, GroupHeader, SegmentHeader};
 use crate::format::{Uid, chain};
-use crate::io::IoError;
+use crate::ids::LogId;
+use crate::log::SealedSegment;
 use crate::log::index::{IndexedGroup, SparseIndex};
-use crate::store::LogId;
 
 /// Bytes of batches in one group, unless a single batch is larger.
 const GROUP_BYTES: usize = 128 << 10;
@@ -214,7 +214,7 @@ impl Output {
         disk: &mut W,
         last: &Source,
         clean_upto: Offset,
-    ) -> Result<RecoveredSegment, IoError> {
+    ) -> Result<SealedSegment, IoError> {
         self.end_run()?;
         self.end_group();
         self.write(disk)?;
@@ -230,7 +230,7 @@ impl Output {
         disk.write(&self.path, 0, &[block.as_slice(), &block].concat())?;
         disk.finish(&self.path)?;
         let index = SparseIndex::new(self.origin.base, FIRST_GROUP_POSITION);
-        Ok(RecoveredSegment {
+        Ok(SealedSegment {
             uid: self.uid,
             path: self.path.clone(),
             base: self.origin.base,

@@ -9,11 +9,10 @@ use std::ops::Range;
 
 use model::batch::BatchInfo;
 
-use super::{Job, Source, Watch, damaged};
-use crate::exec::Disk;
+use super::{Job, Progress, Source, damaged};
+use crate::disk::{Disk, IoError};
 use crate::format::layout::segment_path;
 use crate::format::segment::{FIRST_GROUP_POSITION, GROUP_HEADER_BYTES, GroupHeader};
-use crate::io::IoError;
 
 /// Bytes read at once, unless a group is longer.
 const PIECE_BYTES: usize = 1 << 20;
@@ -21,7 +20,7 @@ const PIECE_BYTES: usize = 1 << 20;
 /// Where in a segment one is.
 pub(super) struct Reading<'s> {
     source: &'s Source,
-    watch: &'s Watch,
+    progress: &'s Progress,
     path: String,
     position: u64,
 }
@@ -48,7 +47,7 @@ impl<'s> Reading<'s> {
     pub(super) fn new(job: &'s Job, source: &'s Source) -> Self {
         Self {
             source,
-            watch: &job.watch,
+            progress: &job.progress,
             path: segment_path(job.tp, source.base, &source.uid),
             position: FIRST_GROUP_POSITION,
         }
@@ -82,8 +81,8 @@ impl<'s> Reading<'s> {
             return Err(damaged());
         }
         self.position += at as u64;
-        let remaining = self.watch.remaining().saturating_sub(at as u64);
-        self.watch.set_remaining(remaining);
+        let remaining = self.progress.remaining().saturating_sub(at as u64);
+        self.progress.set_remaining(remaining);
         Ok(Some(Piece {
             bytes,
             batches,

@@ -13,10 +13,9 @@ use model::offset::Offset;
 
 use super::Job;
 use super::keys::Keys;
-use crate::exec::Disk;
+use crate::disk::{Disk, IoError};
 use crate::format::compacted::{SEEN_MAX, Seen, decode_extra};
 use crate::format::layout::segment_path;
-use crate::io::IoError;
 
 /// What becomes of a batch.
 pub(super) enum Fate {

@@ -10,7 +10,7 @@ use model::offset::Offset;
 use model::wire::Writer;
 
 use super::FormatError;
-use super::sealed::{seal_in_place, unseal};
+use super::checksum::{add_checksum, verify_checksum};
 use super::segment::SegmentHeader;
 
 /// Entries of one segment at most.
@@ -50,7 +50,7 @@ pub fn encode_header(header: &SegmentHeader, upto: Offset, seen: &[Seen]) -> Vec
     for entry in seen {
         writer.u64(entry.upto.get()).i64(entry.at_ms);
     }
-    seal_in_place(&mut writer, BLOCK_BYTES);
+    add_checksum(&mut writer, BLOCK_BYTES);
     writer.into_vec()
 }
 
@@ -63,7 +63,7 @@ pub fn decode_extra(blocks: &[u8]) -> Result<Extra, FormatError> {
 }
 
 fn decode(block: &[u8]) -> Result<Extra, FormatError> {
-    let mut fields = unseal(block, BLOCK_BYTES, WHAT)?;
+    let mut fields = verify_checksum(block, BLOCK_BYTES, WHAT)?;
     fields.raw(AT)?;
     let upto = Offset::new(fields.u64()?);
     let count = fields.u32()? as usize;

@@ -8,7 +8,7 @@
 use model::offset::Offset;
 
 use super::FormatError;
-use crate::store::LogId;
+use crate::ids::LogId;
 use model::wire::{Reader, Writer};
 
 const WHAT: &str = "ends in a journal group";

@@ -9,9 +9,9 @@
 use bytes::Bytes;
 use model::limits::BLOCK_BYTES;
 
-use super::sealed::{seal_in_place, unseal};
+use super::checksum::{add_checksum, verify_checksum};
 use super::{FormatError, Uid, chain, round_up};
-use crate::io::Pieces;
+use crate::buffers::Pieces;
 use model::wire::{Reader, Writer};
 
 /// Bytes of the header.
@@ -48,7 +48,7 @@ impl FrameKind {
 /// How far a group knew the other lineage of its core to be durable, so that one which is put back to an earlier
 /// state is recognised.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Beside {
+pub struct CrossMark {
     /// In a journal group the generation of the manifest, in a manifest group [`lineage_tag`] of the journal; 0 if
     /// nothing is said.
     pub of: u64,
@@ -83,7 +83,7 @@ pub struct Frame {
     /// Kind-specific bits.
     pub flags: u32,
     /// The other lineage when this group was built.
-    pub beside: Beside,
+    pub cross_mark: CrossMark,
 }
 
 /// A group ready to be written: pieces in order, to be zero-padded to `len`.
@@ -162,9 +162,9 @@ impl Frame {
             .u32(self.body_len)
             .u32(self.flags)
             .u32(body_crc)
-            .u64(self.beside.of)
-            .u64(self.beside.through);
-        seal_in_place(writer, FRAME_BYTES);
+            .u64(self.cross_mark.of)
+            .u64(self.cross_mark.through);
+        add_checksum(writer, FRAME_BYTES);
         let hash = hash_of(writer.as_slice());
         (u32::try_from(len).unwrap_or(u32::MAX), hash)
     }
@@ -184,7 +184,7 @@ impl Frame {
         if start.raw(4)? != kind.magic() {
             return Err(FormatError::BadMagic { what });
         }
-        let mut fields = unseal(bytes, FRAME_BYTES, what)?;
+        let mut fields = verify_checksum(bytes, FRAME_BYTES, what)?;
         fields.raw(4)?;
         if (fields.u16()?, fields.u16()?) != (128, 1) {
             return Err(FormatError::NewerVersion { what, found: 2 });
@@ -198,10 +198,10 @@ impl Frame {
             count: fields.u32()?,
             body_len: fields.u32()?,
             flags: fields.u32()?,
-            beside: Beside::default(),
+            cross_mark: CrossMark::default(),
         };
         let body_crc = fields.u32()?;
-        frame.beside = Beside {
+        frame.cross_mark = CrossMark {
             of: fields.u64()?,
             through: fields.u64()?,
         };

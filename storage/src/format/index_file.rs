@@ -143,7 +143,7 @@ pub(super) fn unwrap(
     magic: &[u8; 8],
     what: &'static str,
 ) -> Result<AlignedVec, FormatError> {
-    super::sealed::check_kind(bytes, magic, what)?;
+    super::checksum::check_kind(bytes, magic, what)?;
     let mut reader = Reader::new(bytes, what);
     reader.raw(12)?;
     let crc = reader.u32()?;

@@ -13,13 +13,13 @@ use model::ids::{ShardId, TopicId};
 use model::limits::BLOCK_BYTES;
 use model::offset::{LeaderEpoch, Offset};
 
-use super::ends::{self, Ends};
+use super::checksum::{add_checksum, check_kind, verify_checksum};
+use super::ends::Ends;
 use super::frame::{DecodedGroup, EncodedGroup, Frame, FrameKind};
-use super::sealed::{check_kind, seal_in_place, unseal};
 use super::segment::FIRST_GROUP_POSITION;
-use super::{FORMAT_VERSION, FormatError, Uid};
-use crate::io::pieces::Lists;
-use crate::store::LogId;
+use super::{FORMAT_VERSION, FormatError, Uid, ends};
+use crate::buffers::pieces::Lists;
+use crate::ids::LogId;
 use model::wire::{Reader, Writer};
 
 const MAGIC: &[u8; 8] = b"RMQJRNAL";
@@ -71,7 +71,7 @@ impl JournalHeader {
             .u64(self.number)
             .u64(self.first_seq)
             .u16(self.shard.get());
-        seal_in_place(writer, BLOCK_BYTES);
+        add_checksum(writer, BLOCK_BYTES);
     }
 
     /// Reads the header block.
@@ -80,7 +80,7 @@ impl JournalHeader {
     /// Any [`FormatError`] but `Misplaced`.
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         check_kind(bytes, MAGIC, WHAT)?;
-        let mut fields = unseal(bytes, BLOCK_BYTES, WHAT)?;
+        let mut fields = verify_checksum(bytes, BLOCK_BYTES, WHAT)?;
         fields.raw(12)?;
         let flags = fields.u32()?;
         Ok(Self {

@@ -14,10 +14,10 @@ use model::ids::{PartitionId, ShardId, TopicId, TopicPartition};
 use model::limits::BLOCK_BYTES;
 use model::offset::{LeaderEpoch, Offset};
 
+use super::checksum::{add_checksum, check_kind, verify_checksum};
 use super::frame::{DecodedGroup, EncodedGroup, Frame, FrameKind};
-use super::sealed::{check_kind, seal_in_place, unseal};
 use super::{FORMAT_VERSION, FormatError, Uid};
-use crate::store::LogId;
+use crate::ids::LogId;
 use model::wire::{Reader, Writer};
 
 const MAGIC: &[u8; 8] = b"RMQMANIF";
@@ -61,7 +61,7 @@ impl ManifestHeader {
         writer.clear();
         writer.raw(MAGIC).u32(FORMAT_VERSION).u32(0).raw(&self.uid);
         writer.u64(self.generation).u16(self.shard.get());
-        seal_in_place(writer, BLOCK_BYTES);
+        add_checksum(writer, BLOCK_BYTES);
     }
 
     /// Reads the header block.
@@ -70,7 +70,7 @@ impl ManifestHeader {
     /// Any [`FormatError`] but `Misplaced`.
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         check_kind(bytes, MAGIC, WHAT)?;
-        let mut fields = unseal(bytes, BLOCK_BYTES, WHAT)?;
+        let mut fields = verify_checksum(bytes, BLOCK_BYTES, WHAT)?;
         fields.raw(16)?;
         Ok(Self {
             uid: fields.array()?,

@@ -12,11 +12,11 @@ use model::ids::{PartitionId, TopicId, TopicPartition};
 use model::limits::BLOCK_BYTES;
 use model::offset::{LeaderEpoch, Offset};
 
+use super::checksum::{add_checksum, check_kind, verify_checksum};
 use super::frame::EncodedGroup;
-use super::sealed::{check_kind, seal_in_place, unseal};
 use super::{FORMAT_VERSION, FormatError, Uid, round_up};
-use crate::io::Pieces;
-use crate::store::LogId;
+use crate::buffers::Pieces;
+use crate::ids::LogId;
 use model::wire::{Reader, Writer};
 
 const MAGIC: &[u8; 8] = b"RMQSEGMT";
@@ -79,7 +79,7 @@ impl SegmentHeader {
     pub fn encode_into(&self, writer: &mut Writer) {
         writer.clear();
         self.write_fields(writer);
-        seal_in_place(writer, BLOCK_BYTES);
+        add_checksum(writer, BLOCK_BYTES);
     }
 
     /// Everything that a header always has.
@@ -105,7 +105,7 @@ impl SegmentHeader {
     /// Any [`FormatError`] but `Misplaced`.
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         check_kind(bytes, MAGIC, WHAT)?;
-        let mut fields = unseal(bytes, BLOCK_BYTES, WHAT)?;
+        let mut fields = verify_checksum(bytes, BLOCK_BYTES, WHAT)?;
         fields.raw(12)?;
         let flags = fields.u32()?;
         let uid = fields.array()?;
@@ -250,7 +250,7 @@ impl GroupHeader {
             .u64(self.chain_after)
             .i64(self.max_timestamp)
             .u32(crc);
-        seal_in_place(writer, GROUP_HEADER_BYTES);
+        add_checksum(writer, GROUP_HEADER_BYTES);
         u32::try_from(round_up(GROUP_HEADER_BYTES + sum)).unwrap_or(u32::MAX)
     }
 
@@ -271,7 +271,7 @@ impl GroupHeader {
         if start.raw(4)? != GROUP_MAGIC {
             return Err(FormatError::BadMagic { what: GROUP });
         }
-        let mut fields = unseal(bytes, GROUP_HEADER_BYTES, GROUP)?;
+        let mut fields = verify_checksum(bytes, GROUP_HEADER_BYTES, GROUP)?;
         fields.raw(4)?;
         if (fields.u16()?, fields.u16()?) != (128, 1) {
             return Err(FormatError::NewerVersion {

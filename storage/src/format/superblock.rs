@@ -9,7 +9,7 @@
 use model::ids::BrokerId;
 use model::limits::BLOCK_BYTES;
 
-use super::sealed::{check_kind, seal, unseal};
+use super::checksum::{check_kind, verify_checksum, with_checksum};
 use super::{FORMAT_VERSION, FormatError, Uid};
 use model::wire::Writer;
 
@@ -49,7 +49,7 @@ impl Superblock {
             .u16(self.shards)
             .u16(0)
             .i64(self.created_ms);
-        seal(writer, BLOCK_BYTES)
+        with_checksum(writer, BLOCK_BYTES)
     }
 
     /// Reads one slot.
@@ -58,7 +58,7 @@ impl Superblock {
     /// Any [`FormatError`] but `Misplaced`.
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         check_kind(bytes, MAGIC, WHAT)?;
-        let mut fields = unseal(bytes, BLOCK_BYTES, WHAT)?;
+        let mut fields = verify_checksum(bytes, BLOCK_BYTES, WHAT)?;
         fields.raw(16)?;
         let sequence = fields.u64()?;
         let (disk, cluster) = (fields.array()?, fields.array()?);

@@ -5,7 +5,7 @@ use model::ids::{BrokerId, PartitionId, ShardId, TopicId, TopicPartition};
 use model::offset::{LeaderEpoch, Offset};
 
 use super::compacted::{Extra, SEEN_MAX, Seen, decode_extra, encode_header};
-use super::frame::{Beside, Frame, FrameKind};
+use super::frame::{CrossMark, Frame, FrameKind};
 use super::index_file::{Entry as IndexEntry, Envelope, IndexFile};
 use super::journal::{
     AppendEntry, Entry, GroupBuilder, GroupPlace, JournalHeader, SegDurableEntry, entries,
@@ -17,7 +17,7 @@ use super::snapshot::{
 };
 use super::superblock::Superblock;
 use super::{FormatError, layout};
-use crate::store::LogId;
+use crate::ids::LogId;
 
 fn tp() -> TopicPartition {
     TopicPartition {
@@ -69,7 +69,7 @@ fn frame(kind_uid: u8) -> Frame {
         count: 0,
         body_len: 0,
         flags: 0,
-        beside: Beside { of: 6, through: 7 },
+        cross_mark: CrossMark { of: 6, through: 7 },
     }
 }
 
@@ -330,7 +330,7 @@ fn groups_that_differ_anywhere_have_different_hashes() {
         },
         Frame { flags: 1, ..first },
         Frame {
-            beside: Beside::default(),
+            cross_mark: CrossMark::default(),
             ..first
         },
     ];

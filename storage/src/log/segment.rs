@@ -10,9 +10,8 @@ use model::offset::Offset;
 use model::time::Instant;
 use model::transitions;
 
-use crate::io::FileKey;
+use crate::ids::{FileKey, SegmentKey};
 use crate::log::index::SparseIndex;
-use crate::store::outbox::SegmentKey;
 
 transitions! {
     /// Life of a segment in this process.
@@ -108,7 +107,7 @@ impl Segment {
     }
 
     /// Whether only a journal witness tells that its newest group was durable.
-    pub(crate) fn wants_witness(&self) -> bool {
+    pub(crate) fn wants_mark(&self) -> bool {
         !self.is_sealed() && self.durable_groups > 0
     }
 

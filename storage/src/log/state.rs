@@ -14,16 +14,14 @@ use model::limits::GROUPS_INFLIGHT_MAX;
 use model::offset::{LeaderEpoch, Offset};
 use model::time::Instant;
 
+use crate::buffers::Gathered;
 use crate::format::segment::reach;
-use crate::io::FileKey;
+use crate::ids::{FileKey, LogId, SegmentKey};
 use crate::log::epochs::EpochTable;
 use crate::log::producers::ProducerTable;
 use crate::log::segment::Segment;
-use crate::log::tail::Tail;
+use crate::log::write_buffer::WriteBuffer;
 use crate::log::{Durability, LogBounds, LogConfig, LogExtent};
-use crate::store::LogId;
-use crate::store::cache::Gathered;
-use crate::store::outbox::SegmentKey;
 
 /// How offsets get to the device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,12 +98,12 @@ pub(crate) struct Log {
     pub(crate) flushed_upto: Offset,
     /// Durable without a gap in files of this process start; below `flushed_upto` only while batches of an
     /// earlier start are written again.
-    pub(crate) settled_upto: Offset,
+    pub(crate) written_upto: Offset,
     pub(crate) log_end: Offset,
     pub(crate) epoch: LeaderEpoch,
     pub(crate) epochs: EpochTable,
     pub(crate) producers: ProducerTable,
-    pub(crate) tail: Tail,
+    pub(crate) buffer: WriteBuffer,
     /// Chain hash at `log_end`.
     pub(crate) chain: u64,
     /// Handed to the journal or a segment below this.
@@ -129,7 +127,7 @@ pub(crate) struct Log {
     pub(crate) missing: Vec<Segment>,
     pub(crate) journal_refs: VecDeque<JournalRef>,
     /// Journal file that holds the newest witness of the active segment.
-    pub(crate) witness_file: Option<FileKey>,
+    pub(crate) mark_file: Option<FileKey>,
     /// Producer snapshot that waits until everything it describes is durable.
     pub(crate) snapshot: Option<(Offset, Bytes)>,
     /// Offsets of the snapshots on the device, oldest first.
@@ -155,12 +153,12 @@ impl Log {
             stored_upto: Offset::ZERO,
             committed_upto: Offset::ZERO,
             flushed_upto: Offset::ZERO,
-            settled_upto: Offset::ZERO,
+            written_upto: Offset::ZERO,
             log_end: Offset::ZERO,
             epoch: LeaderEpoch::ZERO,
             epochs: EpochTable::default(),
             producers: ProducerTable::default(),
-            tail: Tail::default(),
+            buffer: WriteBuffer::default(),
             chain: 0,
             routed_upto: Offset::ZERO,
             routed_chain: 0,
@@ -176,7 +174,7 @@ impl Log {
             segments: VecDeque::new(),
             missing: Vec::new(),
             journal_refs: VecDeque::new(),
-            witness_file: None,
+            mark_file: None,
             snapshot: None,
             snapshots: VecDeque::new(),
             birth: 0,
@@ -201,8 +199,8 @@ impl Log {
     /// How much it holds.
     pub(crate) fn extent(&self) -> LogExtent {
         let in_segments: u64 = self.segments.iter().map(|segment| segment.end).sum();
-        let in_memory = u64::try_from(self.tail.bytes()).unwrap_or(u64::MAX);
-        let newest = self.tail.newest().map(|batch| batch.max_timestamp);
+        let in_memory = u64::try_from(self.buffer.bytes()).unwrap_or(u64::MAX);
+        let newest = self.buffer.newest().map(|batch| batch.max_timestamp);
         let written = self.segments.iter().rev();
         let mut written = written.map(|segment| segment.max_timestamp);
         LogExtent {
@@ -217,12 +215,12 @@ impl Log {
         let newest_first = self.segments.iter().rev();
         let behind = newest_first.take_while(|segment| segment.upto > offset);
         let written: u64 = behind.map(|segment| segment.bytes_from(offset)).sum();
-        let in_memory = match self.tail.first_offset() {
+        let in_memory = match self.buffer.first_offset() {
             Some(first) if first < offset => {
-                let batches = self.tail.iter_from(offset);
+                let batches = self.buffer.iter_from(offset);
                 batches.map(|batch| batch.bytes.len()).sum()
             }
-            Some(_) | None => self.tail.bytes(),
+            Some(_) | None => self.buffer.bytes(),
         };
         written + u64::try_from(in_memory).unwrap_or(u64::MAX)
     }
@@ -250,15 +248,15 @@ impl Log {
                 break;
             }
             assert!(
-                route.upto >= self.settled_upto,
+                route.upto >= self.written_upto,
                 "what is durable stays durable"
             );
-            self.settled_upto = route.upto;
+            self.written_upto = route.upto;
             self.routes.pop_front();
         }
         // A segment group may cover only a part of a route that is still on its way.
-        self.settled_upto = self.settled_upto.max(segment_upto);
-        self.flushed_upto = self.flushed_upto.max(self.settled_upto);
+        self.written_upto = self.written_upto.max(segment_upto);
+        self.flushed_upto = self.flushed_upto.max(self.written_upto);
         self.raise_stored()
     }
 

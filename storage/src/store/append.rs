@@ -10,18 +10,19 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use model::batch::{BatchInfo, Marker, stamp_offset_epoch};
+use model::batch::{BatchInfo, stamp_offset_epoch};
 use model::limits::{JOURNAL_APPEND_BYTES_MAX, TAIL_FLUSH_BYTES};
 use model::offset::Offset;
 use model::time::{Instant, Now};
 
 use super::timers::Timers;
-use super::{Appended, LogId, Store, StoreEvent};
+use super::{Appended, Store, StoreEvent};
+use crate::disk::IoError;
 use crate::format::chain;
-use crate::io::IoError;
-use crate::log::Durability;
+use crate::ids::LogId;
 use crate::log::state::Log;
-use crate::log::tail::TailBatch;
+use crate::log::write_buffer::BufferedBatch;
+use crate::log::{Durability, marker_of};
 
 /// errno of a store that is stopping (`ESHUTDOWN`).
 const ESHUTDOWN: i32 = 108;
@@ -29,7 +30,7 @@ const ESHUTDOWN: i32 = 108;
 const EINVAL: i32 = 22;
 
 /// Bytes that wait in all tails together while writes are long enough: a start after a kill reads them all in the journal.
-const USUAL_TAILS_BYTES: usize = 64 << 20;
+const USUAL_BUFFERED_BYTES: usize = 64 << 20;
 
 /// Bytes from which on a tail is worth a write to its segment, if there is memory to wait for so many.
 const WORTH_WRITING_BYTES: usize = 64 << 10;
@@ -72,7 +73,7 @@ impl Store {
             self.unflushed_logs += 1;
         }
         self.unflushed_bytes += len;
-        let age = Duration::from_millis(self.config.tail_age_ms);
+        let age = Duration::from_millis(self.config.write_buffer_age_ms);
         log.arm_age_timer(age, &mut self.age_timers);
         let is_large = len > JOURNAL_APPEND_BYTES_MAX || log.unflushed_bytes >= threshold;
         match log.config.durability {
@@ -93,8 +94,8 @@ impl Store {
     /// Bytes a tail may hold before it is written to its segment.
     pub(super) fn flush_threshold(&self) -> usize {
         let logs = self.unflushed_logs.max(1);
-        let worth = (USUAL_TAILS_BYTES / logs).max(WORTH_WRITING_BYTES);
-        let share = self.config.tail_bytes_max / logs;
+        let worth = (USUAL_BUFFERED_BYTES / logs).max(WORTH_WRITING_BYTES);
+        let share = self.config.write_buffer_bytes_max / logs;
         TAIL_FLUSH_BYTES.min(worth).min(share).max(1)
     }
 
@@ -113,16 +114,11 @@ impl Store {
     }
 
     pub(super) fn arm_age_timer(&mut self, id: LogId) {
-        let age = Duration::from_millis(self.config.tail_age_ms);
+        let age = Duration::from_millis(self.config.write_buffer_age_ms);
         if let Some(log) = self.logs.get_mut(&id) {
             log.arm_age_timer(age, &mut self.age_timers);
         }
     }
-}
-
-/// What a batch says if it ends a transaction.
-pub(crate) fn marker_of(batch: &[u8], info: &BatchInfo) -> Option<Marker> {
-    Marker::read(batch, info).ok().flatten()
 }
 
 impl Log {
@@ -177,7 +173,7 @@ impl Log {
         self.log_end = Offset::new(base.get() + u64::from(info.last_offset_delta) + 1);
         self.unrouted_bytes += bytes.len();
         self.unflushed_bytes += bytes.len();
-        self.tail.push(TailBatch {
+        self.buffer.push(BufferedBatch {
             base,
             last: info.last_offset(),
             epoch,

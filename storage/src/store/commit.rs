@@ -11,10 +11,10 @@ use model::limits::BLOCK_BYTES;
 use model::offset::Offset;
 use model::time::Now;
 
+use super::Store;
 use super::journal::{FilePhase, JournalFile, JournalGroup};
 use super::manifest::Then;
-use super::outbox::Purpose;
-use super::{LogId, Store};
+use crate::buffers::Pieces;
 use crate::format::FLAG_END_KEPT;
 use crate::format::frame::{FRAME_BYTES, Frame};
 use crate::format::journal::{
@@ -22,7 +22,9 @@ use crate::format::journal::{
 };
 use crate::format::layout::journal_path;
 use crate::format::manifest::Record;
-use crate::io::{FileKey, FileOp, Pieces};
+use crate::ids::{FileKey, LogId};
+use crate::io::FileOp;
+use crate::io::outbox::Purpose;
 use crate::log::Durability;
 use crate::log::state::{JournalRef, Log, Via};
 
@@ -33,7 +35,7 @@ const GROUP_BYTES_MAX: u64 = 4 << 20;
 const JOURNAL_BATCH_BYTES_MAX: u64 = 2 << 20;
 
 /// Witnesses of segments in one group at most.
-const GROUP_WITNESSES_MAX: usize = 1_024;
+const GROUP_MARKS_MAX: usize = 1_024;
 
 /// Files kept to be written again. One would not do: a file comes free when the next was made already, and would be
 /// removed only to be missed when that one is half full.
@@ -57,16 +59,16 @@ impl Store {
     pub(super) fn seal_journal(&mut self, now: Now) {
         self.keep_files();
         if self.stop.is_begun() {
-            self.journal.disarm_seal();
+            self.journal.cancel_mark_group();
         }
-        while self.journal.has_slot() && (!self.dirty.is_empty() || self.journal.is_seal_due) {
+        while self.journal.has_slot() && (!self.dirty.is_empty() || self.journal.is_mark_due) {
             if !self.write_journal_group() {
                 break;
             }
         }
-        if self.journal.inflight.is_empty() && !self.journal.is_seal_due {
+        if self.journal.inflight.is_empty() && !self.journal.is_mark_due {
             let manifest = self.manifest.newest_record();
-            self.journal.rearm_seal(now.instant, manifest);
+            self.journal.schedule_mark_group(now.instant, manifest);
         }
     }
 
@@ -95,9 +97,9 @@ impl Store {
             return false;
         }
         let budget = room - FRAME_BYTES as u64;
-        let has_witnesses = self.add_witnesses(builder, key, budget);
+        let has_marks = self.add_marks(builder, key, budget);
         let (touched, is_full) = self.add_appends(builder, key, budget);
-        if builder.is_empty() && !self.journal.is_seal_due {
+        if builder.is_empty() && !self.journal.is_mark_due {
             self.journal.give_list(touched);
             // Nothing fits: the rest of this file is too small.
             if is_full {
@@ -107,7 +109,7 @@ impl Store {
         }
         let seq = self.journal.next_seq;
         self.issue_journal_group(key, builder, touched);
-        if has_witnesses && self.journal.witnesses.is_empty() {
+        if has_marks && self.journal.marks.is_empty() {
             self.bind_retirement(seq);
         }
         true
@@ -124,7 +126,7 @@ impl Store {
             return;
         };
         let (seq, position) = (self.journal.next_seq, file.position);
-        let beside = self.manifest.beside();
+        let cross_mark = self.manifest.cross_mark();
         let group = builder.finish(Frame {
             lineage: self.journal.lineage,
             seq,
@@ -134,7 +136,7 @@ impl Store {
             count: 0,
             body_len: 0,
             flags: 0,
-            beside,
+            cross_mark,
         });
         file.position += u64::from(group.len);
         assert!(
@@ -154,10 +156,10 @@ impl Store {
         });
         self.journal.next_seq += 1;
         self.journal.prev_hash = group.hash;
-        self.journal.witnessed_seq = self.journal.durable_seq;
-        self.journal.claimed = beside;
-        self.journal.is_seal_due = false;
-        self.journal.seal_at = None;
+        self.journal.marked_seq = self.journal.durable_seq;
+        self.journal.claimed = cross_mark;
+        self.journal.is_mark_due = false;
+        self.journal.mark_at = None;
         self.outbox.write(
             Purpose::JournalGroup(seq),
             (key, position),
@@ -169,10 +171,10 @@ impl Store {
         self.press_for(group.len);
     }
 
-    fn add_witnesses(&mut self, builder: &mut GroupBuilder, key: FileKey, budget: u64) -> bool {
+    fn add_marks(&mut self, builder: &mut GroupBuilder, key: FileKey, budget: u64) -> bool {
         let mut added = 0;
-        while added < GROUP_WITNESSES_MAX && (builder.bytes() + ENTRY_BYTES) as u64 <= budget {
-            let Some(entry) = self.journal.witnesses.pop_front() else {
+        while added < GROUP_MARKS_MAX && (builder.bytes() + ENTRY_BYTES) as u64 <= budget {
+            let Some(entry) = self.journal.marks.pop_front() else {
                 break;
             };
             let Some(log) = self.logs.get_mut(&entry.log) else {
@@ -180,10 +182,10 @@ impl Store {
             };
             builder.seg_durable(&entry);
             added += 1;
-            if log.witness_file != Some(key) {
-                log.witness_file = Some(key);
+            if log.mark_file != Some(key) {
+                log.mark_file = Some(key);
                 if let Some(file) = self.journal.files.get_mut(&key) {
-                    file.witnessed.push(entry.log);
+                    file.marked.push(entry.log);
                 }
             }
         }
@@ -278,7 +280,7 @@ impl Store {
             let (from, upto) = (run.first, run.last.next());
             builder.append(
                 &run,
-                log.tail
+                log.buffer
                     .iter_range(from, upto)
                     .map(|batch| batch.bytes.clone()),
             );
@@ -294,7 +296,7 @@ impl Store {
         self.journal.complete(seq);
         let substantial = self.journal.substantial_seq;
         self.manifest
-            .note_journal(self.journal.beside(), substantial);
+            .note_journal(self.journal.cross_mark(), substantial);
         while let Some(mut touched) = self.journal.pop_released() {
             for id in touched.drain(..) {
                 self.advance_log(id);
@@ -319,7 +321,7 @@ impl Store {
         let mut is_higher = log.advance(journal, manifest);
         // Markers of transactions count when they are on the device, whatever the durability of the records is.
         is_higher |= log.config.durability == Durability::Memory && log.flushed_upto > flushed;
-        let settled = log.settled_upto;
+        let settled = log.written_upto;
         if self.carried.get(&id).is_some_and(|upto| *upto <= settled) {
             self.carried.remove(&id);
         }
@@ -352,7 +354,7 @@ impl Store {
     }
 
     /// Queues the witness of the newest durable group of a log's active segment.
-    pub(super) fn push_witness(&mut self, id: LogId) {
+    pub(super) fn push_mark(&mut self, id: LogId) {
         let Some(log) = self.logs.get(&id) else {
             return;
         };
@@ -360,12 +362,12 @@ impl Store {
             .segments
             .iter()
             .rev()
-            .find(|segment| segment.wants_witness())
+            .find(|segment| segment.wants_mark())
         else {
             return;
         };
         let last = Offset::new(segment.upto.get().saturating_sub(1));
-        self.journal.witnesses.push_back(SegDurableEntry {
+        self.journal.marks.push_back(SegDurableEntry {
             log: id,
             segment: segment.uid,
             group_seq: segment.durable_groups.saturating_sub(1),
@@ -395,18 +397,18 @@ impl Store {
         let Some(file) = self.journal.files.get_mut(&key) else {
             return;
         };
-        let mut witnessed = std::mem::take(&mut file.witnessed);
+        let mut marked = std::mem::take(&mut file.marked);
         let uid = file.uid;
         let mut is_needed = false;
-        for id in witnessed.drain(..) {
+        for id in marked.drain(..) {
             let log = self.logs.get(&id);
-            if log.is_some_and(|log| log.witness_file == Some(key) && log.wants_witness()) {
+            if log.is_some_and(|log| log.mark_file == Some(key) && log.wants_mark()) {
                 is_needed = true;
-                self.push_witness(id);
+                self.push_mark(id);
             }
         }
         if let Some(file) = self.journal.files.get_mut(&key) {
-            file.witnessed = witnessed;
+            file.marked = marked;
             if is_needed {
                 file.retire_after = u64::MAX;
             } else {
@@ -490,7 +492,7 @@ impl Store {
                 position: FIRST_GROUP,
                 uncovered: 0,
                 logs: Vec::with_capacity(logs),
-                witnessed: Vec::with_capacity(logs),
+                marked: Vec::with_capacity(logs),
                 retire_after: 0,
                 pressed: 0,
             },
@@ -597,7 +599,7 @@ impl Log {
     }
 
     fn next_batch_bytes(&self) -> u64 {
-        self.tail
+        self.buffer
             .iter_from(self.routed_upto)
             .next()
             .map_or(0, |batch| batch.bytes.len() as u64)
@@ -605,7 +607,7 @@ impl Log {
 
     /// The longest run of waiting batches of one epoch that fits, or `None` if not even one does.
     fn next_run(&self, budget: u64, batch_max: u64) -> Option<AppendEntry> {
-        let mut batches = self.tail.iter_from(self.routed_upto);
+        let mut batches = self.buffer.iter_from(self.routed_upto);
         let first = batches
             .next()
             .filter(|batch| batch.bytes.len() as u64 <= budget.min(batch_max))?;
@@ -643,7 +645,7 @@ impl Log {
     /// Moves the routing cursor's hash and byte count to `upto`.
     pub(crate) fn account_route(&mut self, upto: Offset) {
         let (mut bytes, mut chain) = (0, self.routed_chain);
-        for batch in self.tail.iter_range(self.routed_upto, upto) {
+        for batch in self.buffer.iter_range(self.routed_upto, upto) {
             bytes += batch.bytes.len();
             chain = batch.chain_after;
         }
@@ -652,7 +654,7 @@ impl Log {
     }
 
     /// Whether its active segment's newest group needs a witness that outlives old journal files.
-    pub(crate) fn wants_witness(&self) -> bool {
-        self.segments.iter().any(|segment| segment.wants_witness())
+    pub(crate) fn wants_mark(&self) -> bool {
+        self.segments.iter().any(|segment| segment.wants_mark())
     }
 }

@@ -14,18 +14,18 @@ use model::ids::TopicPartition;
 use model::offset::Offset;
 use model::time::{Instant, Now};
 
+use super::Store;
 use super::manifest::Then;
 use super::open::adopt_segment;
-use super::outbox::{Purpose, SegmentAt, SegmentKey};
-use super::{LogId, Store};
-use crate::compact::{Job, Source, Watch};
-use crate::exec::recovered::RecoveredSegment;
+use crate::compact::{Job, Progress, Source};
 use crate::format::manifest::{Record, Replacement};
 use crate::format::segment::FIRST_GROUP_POSITION;
+use crate::ids::{LogId, SegmentAt, SegmentKey};
+use crate::io::outbox::Purpose;
 use crate::io::{FileOp, IoOutcome};
-use crate::log::Compaction;
 use crate::log::segment::Segment;
 use crate::log::state::Log;
+use crate::log::{Compaction, SealedSegment};
 
 /// Keys remembered at once: about 100 MiB.
 const KEYS_MAX: usize = 2_000_000;
@@ -49,7 +49,7 @@ pub(crate) struct Compactor {
     resting: BTreeMap<LogId, Instant>,
     /// No segment is replaced before this instant.
     held_until: Option<Instant>,
-    watch: Watch,
+    progress: Progress,
 }
 
 impl Compactor {
@@ -74,7 +74,7 @@ impl Compactor {
 impl Store {
     /// Limits the bytes per second that compaction reads and writes, also for one that is running.
     pub fn limit_compaction(&mut self, rate: Option<NonZeroU64>) {
-        self.compactor.watch.set_rate(rate);
+        self.compactor.progress.set_rate(rate);
     }
 
     /// Keeps compaction from changing any log before `until`. The result of a compaction that ends earlier is discarded.
@@ -93,7 +93,7 @@ impl Store {
 
     /// Shows how far the running compaction is.
     pub(super) fn meter_compaction(&self) {
-        let remaining = self.compactor.watch.remaining();
+        let remaining = self.compactor.progress.remaining();
         self.meters.compaction_left.set(remaining);
     }
 
@@ -114,7 +114,7 @@ impl Store {
         if self.compactor.after.is_some_and(|after| partition <= after) {
             return;
         }
-        if let Some(mut job) = log.compaction(wall_ms, &self.compactor.watch) {
+        if let Some(mut job) = log.compaction(wall_ms, &self.compactor.progress) {
             job.seed = self.prng.next_u64();
             job.bytes_max = self.space.free() / FREE_SHARE;
             self.compactor.is_busy = true;
@@ -128,7 +128,7 @@ impl Store {
     /// New segments are there, or not.
     pub(super) fn compacted(&mut self, now: Now, id: LogId, outcome: IoOutcome) {
         self.compactor.is_busy = false;
-        self.compactor.watch.set_remaining(0);
+        self.compactor.progress.set_remaining(0);
         self.meter_compaction();
         let made = match outcome {
             IoOutcome::Compacted(made) => made,
@@ -161,7 +161,7 @@ impl Store {
     }
 
     /// Puts a new segment in the place of old ones; false if they are not there any more.
-    fn replace_segments(&mut self, now: Now, id: LogId, made: &RecoveredSegment) -> bool {
+    fn replace_segments(&mut self, now: Now, id: LogId, made: &SealedSegment) -> bool {
         let Some(log) = self.logs.get_mut(&id) else {
             return false;
         };
@@ -237,7 +237,7 @@ impl Segment {
 
 impl Log {
     /// What there is to compact, if it is enough.
-    fn compaction(&self, wall_ms: i64, watch: &Watch) -> Option<Job> {
+    fn compaction(&self, wall_ms: i64, progress: &Progress) -> Option<Job> {
         let config = self.config.compaction?;
         let sources = self.compactable(&config, wall_ms);
         let dirty: u64 = sources.iter().map(|one| one.dirty_bytes()).sum();
@@ -258,7 +258,7 @@ impl Log {
         let newest = newest.filter_map(|(_, state)| Some(state.batches().last()?.last_offset));
         let aborted = self.producers.transactions().aborted();
         // New records are read twice: for their keys, and to be copied.
-        watch.set_remaining(dirty + all);
+        progress.set_remaining(dirty + all);
         Some(Job {
             log: self.id,
             tp: self.partition,
@@ -271,7 +271,7 @@ impl Log {
             keys_max: KEYS_MAX,
             now_ms: wall_ms,
             seed: 0,
-            watch: watch.clone(),
+            progress: progress.clone(),
             sources: sources.into_iter().map(source).collect(),
         })
     }
@@ -285,7 +285,9 @@ impl Log {
         for segment in &self.segments {
             let is_complete = segment.is_sealed() && segment.is_end_known && segment.upto <= limit;
             let is_adjacent = next.is_none_or(|next| next == segment.base);
-            let touches = |hole: &super::Hole| hole.from < segment.upto && segment.base < hole.upto;
+            let touches = |hole: &crate::log::state::Hole| {
+                hole.from < segment.upto && segment.base < hole.upto
+            };
             let is_old = is_older(wall_ms, segment.newest_ms(), config.min_lag_ms);
             let is_whole = !self.holes.iter().any(touches);
             if !is_complete || !is_adjacent || !is_old || !is_whole {

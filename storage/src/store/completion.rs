@@ -11,9 +11,11 @@ use model::time::Now;
 use super::Store;
 use super::journal::FilePhase;
 use super::manifest::Then;
-use super::outbox::Purpose;
+use crate::disk::IoError;
 use crate::format::layout::journal_path;
-use crate::io::{FileKey, FileOp, IoError, IoOutcome};
+use crate::ids::FileKey;
+use crate::io::outbox::Purpose;
+use crate::io::{FileOp, IoOutcome};
 
 /// How something that changes the device ended.
 enum Ended {
@@ -165,8 +167,9 @@ impl Store {
             let records = self.checkpoint();
             self.manifest.fill(&mut self.outbox, &records);
         }
-        self.manifest.is_seal_due |= self.stop.is_leaving();
-        self.manifest.keep_seal(&mut self.outbox, now.instant);
+        self.manifest.is_mark_due |= self.stop.is_leaving();
+        self.manifest
+            .schedule_mark_group(&mut self.outbox, now.instant);
     }
 
     /// Carries out what waited for manifest records that are durable now.

@@ -8,14 +8,15 @@
 use bytes::Bytes;
 use model::offset::Offset;
 
-use super::outbox::{Outbox, Purpose, SegmentAt};
-use super::{LogId, Store};
+use super::Store;
 use crate::format::index_file::{Entry, Envelope, IndexFile};
 use crate::format::layout::{index_path, snapshot_path};
 use crate::format::snapshot::{
     AbortedTransaction, Batch, Producer, ProducersFile, Snapshot, Transactional, TransactionsPart,
 };
+use crate::ids::{LogId, SegmentAt};
 use crate::io::FileOp;
+use crate::io::outbox::{Outbox, Purpose};
 use crate::log::index::SparseIndex;
 use crate::log::segment::Segment;
 use crate::log::state::Log;

@@ -11,11 +11,11 @@ use model::limits::BLOCK_BYTES;
 use model::offset::Offset;
 use model::time::Now;
 
-use super::outbox::{Purpose, SegmentAt};
-use super::{LogId, Store};
+use super::Store;
 use crate::format::round_up;
 use crate::format::segment::{GROUP_HEADER_BYTES, GroupHeader};
-use crate::io::FileKey;
+use crate::ids::{FileKey, LogId, SegmentAt};
+use crate::io::outbox::Purpose;
 use crate::log::index::IndexedGroup;
 use crate::log::segment::{Segment, SegmentPhase};
 use crate::log::state::{GroupInFlight, Via};
@@ -60,7 +60,7 @@ impl Store {
     /// Too much waits in memory: the logs that wait longest are flushed.
     fn press_oldest(&mut self) {
         let mut turns = FLUSHES_PER_ROUND_MAX;
-        while self.unflushed_bytes > self.config.tail_bytes_max && turns > 0 {
+        while self.unflushed_bytes > self.config.write_buffer_bytes_max && turns > 0 {
             turns -= 1;
             let Some(id) = self.age_timers.pop() else {
                 return;
@@ -161,12 +161,7 @@ impl Store {
         Ok(())
     }
 
-    fn issue_group(
-        &mut self,
-        id: LogId,
-        (key, file): (super::outbox::SegmentKey, FileKey),
-        cut: Cut,
-    ) {
+    fn issue_group(&mut self, id: LogId, (key, file): (crate::ids::SegmentKey, FileKey), cut: Cut) {
         let Some(log) = self.logs.get_mut(&id) else {
             return;
         };
@@ -253,7 +248,7 @@ impl Store {
             .map_or(Offset::ZERO, |log| log.segment_upto);
         self.release_refs(at.log, upto);
         self.retire_old_files();
-        self.push_witness(at.log);
+        self.push_mark(at.log);
         self.seal_if_ending(now, at.log);
         self.relist(at.log);
     }
@@ -278,7 +273,7 @@ impl Store {
         if let Some(segment) = log.segment_mut(group.segment) {
             segment.settle(&group);
         }
-        let batches = log.tail.count_below(group.upto);
+        let batches = log.buffer.count_below(group.upto);
         let block = log.take_block(group, self.cache.block(batches));
         self.cache.insert(now.instant, id, block, None);
     }
@@ -316,7 +311,7 @@ impl Segment {
     }
 
     /// Whether every group that was written to it is durable.
-    pub(crate) fn is_settled(&self) -> bool {
+    pub(crate) fn is_all_durable(&self) -> bool {
         self.durable_groups == self.next_group
     }
 

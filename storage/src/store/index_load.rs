@@ -12,10 +12,11 @@ use model::limits::BLOCK_BYTES;
 use model::offset::Offset;
 
 use super::Store;
-use super::outbox::{Purpose, SegmentAt};
 use crate::format::index_file::{FILE_BYTES_MAX, IndexFile};
 use crate::format::layout::index_path;
 use crate::format::segment::{FIRST_GROUP_POSITION, GroupHeader};
+use crate::ids::SegmentAt;
+use crate::io::outbox::Purpose;
 use crate::io::{FileOp, IoOutcome};
 use crate::log::index::{IndexEntry, IndexedGroup, SparseIndex};
 use crate::log::segment::Segment;

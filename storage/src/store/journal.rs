@@ -12,17 +12,16 @@ use std::time::Duration;
 use model::limits::{BLOCK_BYTES, GROUPS_INFLIGHT_MAX};
 use model::time::Instant;
 
-use super::LogId;
 use super::journal_ends::RecentEnds;
-use super::manifest::CLAIM_AFTER;
+use super::manifest::CROSS_MARK_AFTER;
 use super::pressing::Pace;
 use crate::format::Uid;
-use crate::format::frame::{Beside, lineage_tag};
+use crate::format::frame::{CrossMark, lineage_tag};
 use crate::format::journal::{GroupBuilder, SegDurableEntry};
-use crate::io::FileKey;
+use crate::ids::{FileKey, LogId};
 
 /// Silence after which a group without data carries the newest witness.
-pub(crate) const SEAL_AFTER: Duration = Duration::from_millis(5);
+pub(crate) const MARK_AFTER: Duration = Duration::from_millis(5);
 
 /// One block.
 const BLOCK: u64 = BLOCK_BYTES as u64;
@@ -65,7 +64,7 @@ pub(crate) struct JournalFile {
     /// Logs that ever had entries here.
     pub(crate) logs: Vec<LogId>,
     /// Logs whose segment witness was written here.
-    pub(crate) witnessed: Vec<LogId>,
+    pub(crate) marked: Vec<LogId>,
     /// Sequence that must be durable before this file may be retired.
     pub(crate) retire_after: u64,
     /// How many of those were asked to flush.
@@ -102,12 +101,12 @@ pub(crate) struct Journal {
     /// Every group up to this one is durable.
     pub(crate) durable_seq: u64,
     /// Witness in the newest group written.
-    pub(crate) witnessed_seq: u64,
+    pub(crate) marked_seq: u64,
     /// Newest durable group that wants a witness.
     pub(crate) substantial_seq: u64,
     pub(crate) prev_hash: u64,
     /// What the newest group says of the manifest.
-    pub(crate) claimed: Beside,
+    pub(crate) claimed: CrossMark,
     /// Where logs ended in the newest groups.
     pub(crate) recent: RecentEnds,
     pub(crate) inflight: VecDeque<JournalGroup>,
@@ -115,9 +114,9 @@ pub(crate) struct Journal {
     pub(crate) files: BTreeMap<FileKey, JournalFile>,
     pub(crate) present: Option<FileKey>,
     pub(crate) next_number: u64,
-    pub(crate) witnesses: VecDeque<SegDurableEntry>,
-    pub(crate) seal_at: Option<Instant>,
-    pub(crate) is_seal_due: bool,
+    pub(crate) marks: VecDeque<SegDurableEntry>,
+    pub(crate) mark_at: Option<Instant>,
+    pub(crate) is_mark_due: bool,
     /// Lineage, file and number of the files of earlier process starts, removable once what they hold is
     /// durable in this lineage.
     pub(crate) old_files: Vec<(Uid, Uid, u64)>,
@@ -138,10 +137,10 @@ impl Journal {
             lineage,
             next_seq: 1,
             durable_seq: 0,
-            witnessed_seq: 0,
+            marked_seq: 0,
             substantial_seq: 0,
             prev_hash: 0,
-            claimed: Beside::default(),
+            claimed: CrossMark::default(),
             recent: RecentEnds::default(),
             released: VecDeque::new(),
             pace: Pace::default(),
@@ -150,17 +149,17 @@ impl Journal {
             files: BTreeMap::new(),
             present: None,
             next_number: 0,
-            witnesses: VecDeque::new(),
-            seal_at: None,
-            is_seal_due: false,
+            marks: VecDeque::new(),
+            mark_at: None,
+            is_mark_due: false,
             old_files: Vec::new(),
             spare_lists: Vec::new(),
         }
     }
 
     /// What is durable of it, for the manifest's groups.
-    pub(crate) fn beside(&self) -> Beside {
-        Beside {
+    pub(crate) fn cross_mark(&self) -> CrossMark {
+        CrossMark {
             of: lineage_tag(&self.lineage),
             through: self.durable_seq,
         }
@@ -254,27 +253,27 @@ impl Journal {
     }
 
     /// Whether something durable is newer than any witness on the device or on its way there.
-    pub(crate) fn wants_witness(&self) -> bool {
-        self.substantial_seq > self.witnessed_seq || !self.witnesses.is_empty()
+    pub(crate) fn wants_mark(&self) -> bool {
+        self.substantial_seq > self.marked_seq || !self.marks.is_empty()
     }
 
     /// Starts the wait for silence, if it is worth a group: for a witness, or for what the manifest recorded.
-    pub(crate) fn rearm_seal(&mut self, now: Instant, manifest: Beside) {
-        let silence = if self.wants_witness() {
-            SEAL_AFTER
+    pub(crate) fn schedule_mark_group(&mut self, now: Instant, manifest: CrossMark) {
+        let silence = if self.wants_mark() {
+            MARK_AFTER
         } else if manifest > self.claimed && self.present_file().is_some() {
-            CLAIM_AFTER
+            CROSS_MARK_AFTER
         } else {
             return;
         };
         let due = now.after(silence);
-        self.seal_at = Some(self.seal_at.map_or(due, |at| at.min(due)));
+        self.mark_at = Some(self.mark_at.map_or(due, |at| at.min(due)));
     }
 
     /// Forgets the wait for silence, unless a witness is wanted.
-    pub(crate) fn disarm_seal(&mut self) {
-        if !self.wants_witness() {
-            (self.seal_at, self.is_seal_due) = (None, false);
+    pub(crate) fn cancel_mark_group(&mut self) {
+        if !self.wants_mark() {
+            (self.mark_at, self.is_mark_due) = (None, false);
         }
     }
 }

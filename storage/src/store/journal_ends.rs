@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 
 use model::offset::Offset;
 
-use super::LogId;
 use crate::format::ends::Ends;
+use crate::ids::LogId;
 
 /// Groups that start within so many bytes before a group are spoken of in it: rot rarely takes more at once.
 const WINDOW_BYTES: u64 = 64 * 1024;

@@ -10,11 +10,12 @@ use model::offset::{LeaderEpoch, Offset};
 use model::time::Now;
 use smallvec::SmallVec;
 
+use super::Store;
 use super::journal::{FILES_MAX, FilePhase, JournalFile};
 use super::manifest::Then;
-use super::{LogId, Store};
 use crate::format::layout::snapshot_path;
 use crate::format::manifest::Record;
+use crate::ids::LogId;
 use crate::log::LogConfig;
 use crate::log::segment::{Segment, SegmentPhase};
 use crate::log::state::Log;

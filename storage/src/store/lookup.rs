@@ -11,8 +11,9 @@ use model::batch::{BatchInfo, Records};
 use model::offset::Offset;
 use model::time::Now;
 
+use super::Store;
 use super::read::{Demand, Fetching};
-use super::{LogId, Store};
+use crate::ids::LogId;
 use crate::log::TimeLookup;
 
 /// A step of the walk: go on, or an answer.
@@ -145,7 +146,7 @@ impl Store {
         let Some(log) = self.logs.get(&id) else {
             return Step::Answer(TimeLookup::NotFound);
         };
-        let tail_start = log.tail.first_offset().unwrap_or(log.log_end);
+        let tail_start = log.buffer.first_offset().unwrap_or(log.log_end);
         if wanted.from >= tail_start {
             return self.search_tail(id, wanted);
         }
@@ -163,7 +164,7 @@ impl Store {
         if segment.max_timestamp < wanted.timestamp {
             return Step::Next(segment.upto);
         }
-        let at = super::outbox::SegmentAt {
+        let at = crate::ids::SegmentAt {
             log: id,
             segment: segment.key,
         };
@@ -187,7 +188,7 @@ impl Store {
             };
         };
         let end = block.last().map_or(wanted.from, Offset::next);
-        let is_candidate = |batch: &&super::cache::CachedBatch| {
+        let is_candidate = |batch: &&crate::cache::CachedBatch| {
             batch.max_timestamp >= wanted.timestamp && batch.base < wanted.upto
         };
         let batches: Vec<(Offset, Bytes)> = block
@@ -218,7 +219,7 @@ impl Store {
             return Step::Answer(TimeLookup::NotFound);
         };
         let batches: Vec<(Offset, Bytes)> = log
-            .tail
+            .buffer
             .iter_from(wanted.from)
             .take_while(|batch| batch.base < wanted.upto)
             .filter(|batch| batch.max_timestamp >= wanted.timestamp)
@@ -334,10 +335,10 @@ impl Store {
         let Some(log) = self.logs.get(&id) else {
             return Err(TimeLookup::NotFound);
         };
-        let tail_start = log.tail.first_offset().unwrap_or(log.log_end);
+        let tail_start = log.buffer.first_offset().unwrap_or(log.log_end);
         if from >= tail_start {
             let batches = log
-                .tail
+                .buffer
                 .iter_from(from)
                 .take_while(|batch| batch.base < upto);
             return Ok((
@@ -358,7 +359,7 @@ impl Store {
         if segment.base >= from && segment.upto <= upto {
             return Ok((segment.upto, segment.max_timestamp));
         }
-        let at = super::outbox::SegmentAt {
+        let at = crate::ids::SegmentAt {
             log: id,
             segment: segment.key,
         };

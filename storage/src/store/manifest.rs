@@ -16,21 +16,22 @@ use model::limits::BLOCK_BYTES;
 use model::offset::Offset;
 use model::time::Instant;
 
-use super::LogId;
-use super::journal::SEAL_AFTER;
-use super::outbox::{Outbox, Purpose, SegmentAt};
-use crate::format::frame::{Beside, Frame};
+use super::journal::MARK_AFTER;
+use crate::buffers::Pieces;
+use crate::format::frame::{CrossMark, Frame};
 use crate::format::layout::manifest_path;
 use crate::format::manifest::{FLAG_CHECKPOINT_END, GroupWriter, ManifestHeader, Record};
 use crate::format::{Uid, round_up};
-use crate::io::{FileKey, FileOp, Pieces};
+use crate::ids::{FileKey, LogId, SegmentAt};
+use crate::io::FileOp;
+use crate::io::outbox::{Outbox, Purpose};
 use model::wire::Writer;
 
 /// Records of one group at most.
 const GROUP_RECORDS_MAX: usize = 4_096;
 
 /// Time after which a journal that went on is named by a group of its own, if no record is written.
-pub(crate) const CLAIM_AFTER: Duration = Duration::from_secs(1);
+pub(crate) const CROSS_MARK_AFTER: Duration = Duration::from_secs(1);
 
 /// Upper bound of one encoded record.
 const RECORD_BYTES_MAX: u64 = 96;
@@ -71,14 +72,14 @@ pub(crate) struct ManifestFile {
     /// Newest durable group with records.
     pub(crate) record_seq: u64,
     /// Witness in the newest group written.
-    pub(crate) witnessed_seq: u64,
+    pub(crate) marked_seq: u64,
     pub(crate) prev_hash: u64,
 }
 
 impl ManifestFile {
     /// Whether the newest records are witnessed by nothing on the device or on its way there.
-    fn wants_seal(&self) -> bool {
-        self.record_seq > self.witnessed_seq
+    fn wants_mark_group(&self) -> bool {
+        self.record_seq > self.marked_seq
     }
 
     /// Bytes for groups, leaving room for the last record, which names the next generation.
@@ -91,7 +92,7 @@ impl ManifestFile {
         &mut self,
         writer: &mut GroupWriter,
         records: impl Iterator<Item = &'a Record>,
-        (flags, beside): (u32, Beside),
+        (flags, cross_mark): (u32, CrossMark),
     ) -> (u64, u32) {
         let frame = Frame {
             lineage: self.uid,
@@ -102,7 +103,7 @@ impl ManifestFile {
             count: 0,
             body_len: 0,
             flags,
-            beside,
+            cross_mark,
         };
         let (len, hash) = writer.write(frame, records);
         let position = self.position;
@@ -113,7 +114,7 @@ impl ManifestFile {
         );
         self.next_seq += 1;
         self.prev_hash = hash;
-        self.witnessed_seq = self.durable_seq;
+        self.marked_seq = self.durable_seq;
         (position, len)
     }
 }
@@ -149,8 +150,8 @@ pub(crate) struct Manifest {
     /// Records covered by the write under way.
     inflight_record: Option<u64>,
     /// When silence is over.
-    pub(crate) seal_at: Option<Instant>,
-    pub(crate) is_seal_due: bool,
+    pub(crate) mark_at: Option<Instant>,
+    pub(crate) is_mark_due: bool,
     thens: VecDeque<(u64, Then)>,
     ready: VecDeque<Then>,
     /// Generations up to this one were tried: a path is never used twice.
@@ -160,7 +161,7 @@ pub(crate) struct Manifest {
     /// Whether the store stops: no file is prepared any more.
     pub(crate) is_ending: bool,
     /// What is durable of the journal.
-    journal: Beside,
+    journal: CrossMark,
     /// Its newest durable group with data.
     journal_substantial: u64,
     /// What the newest group says of it.
@@ -182,14 +183,14 @@ impl Manifest {
             newest_record: 0,
             durable_record: 0,
             inflight_record: None,
-            seal_at: None,
-            is_seal_due: false,
+            mark_at: None,
+            is_mark_due: false,
             thens: VecDeque::new(),
             ready: VecDeque::new(),
             tried: file.generation,
             may_grow: true,
             is_ending: false,
-            journal: Beside::default(),
+            journal: CrossMark::default(),
             journal_substantial: 0,
             claimed: 0,
             writer: GroupWriter::default(),
@@ -216,18 +217,18 @@ impl Manifest {
     }
 
     /// What is durable of it, for the journal's groups.
-    pub(crate) fn beside(&self) -> Beside {
-        Beside {
+    pub(crate) fn cross_mark(&self) -> CrossMark {
+        CrossMark {
             of: self.file.generation,
             through: self.file.durable_seq,
         }
     }
 
     /// The newest durable group with records; nothing in an orderly stop.
-    pub(crate) fn newest_record(&self) -> Beside {
+    pub(crate) fn newest_record(&self) -> CrossMark {
         match self.is_ending {
-            true => Beside::default(),
-            false => Beside {
+            true => CrossMark::default(),
+            false => CrossMark {
                 of: self.file.generation,
                 through: self.file.record_seq,
             },
@@ -235,23 +236,23 @@ impl Manifest {
     }
 
     /// What is durable of the journal, and its newest group that is worth a claim of its own.
-    pub(crate) fn note_journal(&mut self, journal: Beside, substantial: u64) {
+    pub(crate) fn note_journal(&mut self, journal: CrossMark, substantial: u64) {
         (self.journal, self.journal_substantial) = (journal, substantial);
     }
 
     /// What the next group says of the journal. In an orderly stop its files go in any order, so nothing then.
-    fn claim(&mut self) -> Beside {
+    fn claim(&mut self) -> CrossMark {
         let is_said = !self.is_ending;
         self.claimed = self.journal.through;
         if is_said {
             self.journal
         } else {
-            Beside::default()
+            CrossMark::default()
         }
     }
 
     /// Whether what no group says of the journal is worth one.
-    fn wants_claim(&self) -> bool {
+    fn wants_cross_mark(&self) -> bool {
         let is_said = self.journal_substantial <= self.claimed || self.is_ending;
         !is_said && self.may_write() && self.queue.is_empty() && !self.is_filling_up()
     }
@@ -286,28 +287,28 @@ impl Manifest {
     }
 
     /// Whether silence behind the newest records is to be sealed, and can be.
-    pub(crate) fn wants_seal(&self) -> bool {
+    pub(crate) fn wants_mark_group(&self) -> bool {
         let is_quiet = self.may_write() && self.queue.is_empty();
-        is_quiet && self.file.wants_seal() && self.file.room() >= BLOCK
+        is_quiet && self.file.wants_mark_group() && self.file.room() >= BLOCK
     }
 
     /// Writes the seal once it is due, or starts the wait for silence.
-    pub(crate) fn keep_seal(&mut self, outbox: &mut Outbox, now: Instant) {
-        let silence = match (self.wants_seal(), self.wants_claim()) {
-            (true, _) => SEAL_AFTER,
-            (false, true) => CLAIM_AFTER,
+    pub(crate) fn schedule_mark_group(&mut self, outbox: &mut Outbox, now: Instant) {
+        let silence = match (self.wants_mark_group(), self.wants_cross_mark()) {
+            (true, _) => MARK_AFTER,
+            (false, true) => CROSS_MARK_AFTER,
             (false, false) => {
-                (self.seal_at, self.is_seal_due) = (None, false);
+                (self.mark_at, self.is_mark_due) = (None, false);
                 return;
             }
         };
-        if self.is_seal_due {
-            self.is_seal_due = false;
+        if self.is_mark_due {
+            self.is_mark_due = false;
             self.inflight_record = Some(self.durable_record);
             self.write_records(outbox, 0);
         } else {
             let due = now.after(silence);
-            self.seal_at = Some(self.seal_at.map_or(due, |at| at.min(due)));
+            self.mark_at = Some(self.mark_at.map_or(due, |at| at.min(due)));
         }
     }
 
@@ -338,7 +339,7 @@ impl Manifest {
             next_seq: 1,
             durable_seq: 0,
             record_seq: 0,
-            witnessed_seq: 0,
+            marked_seq: 0,
             prev_hash: 0,
         };
         self.successor = Successor::Creating(file);
@@ -501,9 +502,9 @@ impl Manifest {
             outbox.file(Purpose::Cleanup, FileOp::Remove { path });
             self.successor = Successor::None;
         } else {
-            let is_seal = self.inflight_record == Some(self.durable_record);
+            let is_mark_group = self.inflight_record == Some(self.durable_record);
             self.file.durable_seq = self.file.next_seq - 1;
-            if !is_seal {
+            if !is_mark_group {
                 self.file.record_seq = self.file.durable_seq;
             }
         }

@@ -12,28 +12,29 @@ use model::prng::Prng;
 use model::table::Table;
 use model::time::Now;
 
-use super::arena::{Arena, Gather};
-use super::cache::BlockCache;
 use super::derived::Desk;
 use super::index_load::IndexLoads;
 use super::journal::Journal;
 use super::manifest::{Manifest, ManifestFile};
 use super::open_files::OpenFiles;
-use super::outbox::{Outbox, Purpose, SegmentAt, SegmentKey};
 use super::read::Reads;
 use super::retention::RetentionCursor;
 use super::space::SpaceWatch;
-use super::stall::StallWatch;
+use super::stall::Watchdog;
 use super::stop::StopPhase;
 use super::timers::Timers;
 use super::{Store, StoreConfig};
-use crate::exec::recovered::{Recovered, RecoveredLog, RecoveredManifest, RecoveredSegment};
+use crate::buffers::arena::{Arena, Gather};
+use crate::cache::BlockCache;
 use crate::format::chain;
+use crate::ids::{SegmentAt, SegmentKey};
 use crate::io::FileOp;
-use crate::log::LogConfig;
+use crate::io::outbox::{Outbox, Purpose};
 use crate::log::segment::{Segment, SegmentPhase};
 use crate::log::state::{Hole, Log};
-use crate::log::tail::TailBatch;
+use crate::log::write_buffer::BufferedBatch;
+use crate::log::{LogConfig, SealedSegment};
+use crate::recovery::recovered::{Recovered, RecoveredLog, RecoveredManifest};
 use model::wire::Writer;
 use std::sync::Arc;
 
@@ -115,7 +116,7 @@ impl Store {
             retention: RetentionCursor::new(now),
             compactor: super::compaction::Compactor::default(),
             space: SpaceWatch::new(now, config.space),
-            stall: StallWatch::new(config.stall),
+            stall: Watchdog::new(config.stall),
             stop: StopPhase::Running,
             resumes: VecDeque::new(),
             header: Writer::default(),
@@ -179,7 +180,7 @@ impl Store {
     }
 
     /// What is too large for the journal goes to a segment.
-    fn flush_if_large(&mut self, id: super::LogId) {
+    fn flush_if_large(&mut self, id: crate::ids::LogId) {
         let Some(log) = self.logs.get(&id) else {
             return;
         };
@@ -203,7 +204,7 @@ impl Log {
         self.log_end = recovered.log_end;
         self.epoch = recovered.epoch;
         self.chain = recovered.chain;
-        self.settled_upto = tail_start;
+        self.written_upto = tail_start;
         self.routed_upto = tail_start;
         self.routed_chain = recovered.tail_chain_before;
         self.flushing_upto = tail_start;
@@ -224,7 +225,7 @@ impl Log {
             chain = chain::extend_stamped(chain, &info);
             self.unflushed_bytes += bytes.len();
             self.unrouted_bytes += bytes.len();
-            self.tail.push(TailBatch {
+            self.buffer.push(BufferedBatch {
                 base: info.base_offset,
                 last: info.last_offset(),
                 epoch: info.leader_epoch.unwrap_or(self.epoch),
@@ -234,7 +235,7 @@ impl Log {
             });
         }
         assert!(
-            chain == self.chain || self.tail.is_empty(),
+            chain == self.chain || self.buffer.is_empty(),
             "the tail leads to the log's hash"
         );
     }
@@ -255,7 +256,7 @@ fn manifest_file(outbox: &mut Outbox, recovered: &RecoveredManifest) -> Manifest
         durable_seq: recovered.next_seq.saturating_sub(1),
         // What recovery wrote last is witnessed by nothing yet.
         record_seq: recovered.next_seq.saturating_sub(1),
-        witnessed_seq: recovered.next_seq.saturating_sub(2),
+        marked_seq: recovered.next_seq.saturating_sub(2),
         prev_hash: recovered.last_hash,
     }
 }
@@ -270,7 +271,7 @@ fn keep_everything() -> LogConfig {
     }
 }
 
-pub(super) fn adopt_segment(now: Now, key: SegmentKey, recovered: &RecoveredSegment) -> Segment {
+pub(super) fn adopt_segment(now: Now, key: SegmentKey, recovered: &SealedSegment) -> Segment {
     let is_ordered: bool = recovered.base <= recovered.upto && recovered.upto <= Offset::MAX;
     assert!(is_ordered, "a segment's offsets rise");
     Segment {

@@ -7,8 +7,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::io::FileKey;
-use crate::store::outbox::SegmentAt;
+use crate::ids::{FileKey, SegmentAt};
 
 #[derive(Debug)]
 struct OpenFile {

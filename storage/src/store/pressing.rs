@@ -6,9 +6,9 @@
 //! at once; without one, every log in a full file is flushed.
 //! Source: reliability.md 2.2 (journal fill limit 50 %).
 
+use super::Store;
 use super::journal::{FILES_MAX, FilePhase, JournalFile};
-use super::{LogId, Store};
-use crate::io::FileKey;
+use crate::ids::{FileKey, LogId};
 use crate::log::state::Log;
 
 /// Full files from which on the oldest is emptied: half of all.

@@ -16,16 +16,19 @@ use model::limits::BLOCK_BYTES;
 use model::offset::Offset;
 use model::time::{Instant, Now};
 
-use super::cache::{CachedBatch, CachedBlock};
-use super::outbox::{Purpose, SegmentAt};
-use super::{LogId, ReadBudget, Store};
+use super::Store;
+use crate::buffers::ReadBudget;
+use crate::cache::{CachedBatch, CachedBlock};
+use crate::disk::IoError;
 use crate::format::Uid;
 use crate::format::manifest::Record;
 use crate::format::segment::{GROUP_HEADER_BYTES, GroupHeader, SegmentGroup};
-use crate::io::{FileKey, IoError, IoOutcome};
+use crate::ids::{FileKey, LogId, SegmentAt};
+use crate::io::IoOutcome;
+use crate::io::outbox::Purpose;
 use crate::log::index::IndexBlock;
 use crate::log::state::Hole;
-use crate::log::tail::Wanted;
+use crate::log::write_buffer::Wanted;
 use crate::log::{ReadOutcome, Records};
 
 /// Block reads under way at once.
@@ -96,7 +99,7 @@ impl Store {
             return ReadOutcome::Damaged(from);
         };
         let upto = upto.min(log.log_end);
-        let tail_start = log.tail.first_offset().unwrap_or(log.log_end);
+        let tail_start = log.buffer.first_offset().unwrap_or(log.log_end);
         let mut next = from.max(log.log_start);
         let (mut records, mut bytes) = (Records::new(), 0);
         while next < upto && next < tail_start {
@@ -130,7 +133,7 @@ impl Store {
                 budget,
                 have: bytes,
             };
-            bytes += log.tail.read(wanted, &mut self.gather, &mut records);
+            bytes += log.buffer.read(wanted, &mut self.gather, &mut records);
         } else {
             self.read_ahead(now, id, next);
         }

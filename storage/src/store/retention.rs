@@ -15,8 +15,9 @@ use model::time::{Instant, Now};
 
 use super::manifest::Then;
 use super::wall::TrustedWall;
-use super::{LogId, Store, StoreEvent};
+use super::{Store, StoreEvent};
 use crate::format::manifest::Record;
+use crate::ids::LogId;
 use crate::log::segment::Segment;
 use crate::log::state::Log;
 
@@ -191,7 +192,7 @@ impl Store {
             return;
         };
         let Some(segment) = log.active() else { return };
-        if segment.durable_groups > 0 && segment.is_settled() && segment.upto <= log.log_start {
+        if segment.durable_groups > 0 && segment.is_all_durable() && segment.upto <= log.log_start {
             self.end_segment(now, id);
         }
     }
@@ -232,7 +233,7 @@ impl Log {
         let Some(segment) = self.active() else {
             return false;
         };
-        if segment.durable_groups == 0 || !segment.is_settled() {
+        if segment.durable_groups == 0 || !segment.is_all_durable() {
             return false;
         }
         self.is_active_old(now) || self.is_expired(wall_ms, segment)
@@ -241,7 +242,7 @@ impl Log {
     /// Whether its active segment, if it ended now, would let retention delete sooner: it holds as much as
     /// is kept, or records that are past their time beside younger ones.
     fn may_end_early(&self, wall_ms: i64) -> bool {
-        let Some(segment) = self.active().filter(|segment| segment.is_settled()) else {
+        let Some(segment) = self.active().filter(|segment| segment.is_all_durable()) else {
             return false;
         };
         let age = u64::try_from(wall_ms.saturating_sub(segment.created_ms)).unwrap_or(0);
@@ -271,7 +272,7 @@ impl Log {
     /// The log start that retention asks for.
     fn retained_from(&self, wall_ms: i64) -> Offset {
         let mut start = self.log_start_wanted;
-        let mut bytes = self.segment_bytes() + self.tail.bytes() as u64;
+        let mut bytes = self.segment_bytes() + self.buffer.bytes() as u64;
         for segment in self
             .segments
             .iter()

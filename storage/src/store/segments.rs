@@ -11,14 +11,15 @@ use model::limits::BLOCK_BYTES;
 use model::offset::Offset;
 use model::time::Now;
 
+use super::Store;
 use super::manifest::Then;
-use super::outbox::{Purpose, SegmentAt, SegmentKey};
-use super::{LogId, Store};
 use crate::format::layout::{index_path, segment_path};
 use crate::format::manifest::Record;
 use crate::format::segment::{FIRST_GROUP_POSITION, GROUP_HEADER_BYTES, SegmentHeader};
 use crate::format::{FLAG_END_KEPT, Uid, round_up};
-use crate::io::{FileKey, FileOp};
+use crate::ids::{FileKey, LogId, SegmentAt, SegmentKey};
+use crate::io::FileOp;
+use crate::io::outbox::Purpose;
 use crate::log::index::SparseIndex;
 use crate::log::segment::{Segment, SegmentPhase};
 use crate::log::state::Log;
@@ -358,7 +359,7 @@ impl Store {
         let Some(segment) = log.segments.back_mut() else {
             return;
         };
-        if !segment.is_ending() || !segment.is_settled() {
+        if !segment.is_ending() || !segment.is_all_durable() {
             return;
         }
         segment.phase.become_next(SegmentPhase::Sealed);
@@ -368,7 +369,7 @@ impl Store {
             index.end_growth();
             index.entries().len()
         });
-        log.witness_file = None;
+        log.mark_file = None;
         let at = SegmentAt {
             log: id,
             segment: key,
@@ -540,7 +541,7 @@ impl Log {
 
     /// Bytes that a group with the next batch alone needs.
     pub(super) fn next_group_bytes(&self) -> u64 {
-        let next = self.tail.iter_from(self.flushing_upto).next();
+        let next = self.buffer.iter_from(self.flushing_upto).next();
         next.map_or(0, |batch| {
             round_up(GROUP_HEADER_BYTES + batch.bytes.len()) as u64
         })

@@ -10,9 +10,11 @@ use std::time::Duration;
 
 use model::time::{Instant, Now};
 
-use super::outbox::Purpose;
-use super::{Alarm, LogId, SpaceLevel, SpaceLimits, Store, StoreEvent};
+use super::{Store, StoreEvent};
+use crate::ids::LogId;
 use crate::io::FileOp;
+use crate::io::alarm::{Alarm, SpaceLevel, SpaceLimits};
+use crate::io::outbox::Purpose;
 
 /// Interval of polling while there is room.
 const POLL_IDLE: Duration = Duration::from_secs(10);

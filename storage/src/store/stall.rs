@@ -11,8 +11,9 @@ use std::time::Duration;
 use model::fatal::{Fatal, Reason};
 use model::time::{Instant, Now};
 
-use super::{Alarm, StallLimits, Store, StoreEvent};
-use crate::io::IoId;
+use super::{Store, StoreEvent};
+use crate::ids::IoId;
+use crate::io::alarm::{Alarm, StallLimits};
 
 /// Interval of looking, and the longest time between two looks that counts: more means that this core did
 /// not run.
@@ -20,7 +21,7 @@ const LOOK: Duration = Duration::from_millis(500);
 
 /// The oldest write, as last seen.
 #[derive(Debug)]
-pub(crate) struct StallWatch {
+pub(crate) struct Watchdog {
     limits: StallLimits,
     seen: Option<Seen>,
     is_unfit: bool,
@@ -33,7 +34,7 @@ struct Seen {
     waited: Duration,
 }
 
-impl StallWatch {
+impl Watchdog {
     pub(crate) fn new(limits: StallLimits) -> Self {
         Self {
             limits,

@@ -8,14 +8,15 @@
 use model::time::Now;
 use model::transitions;
 
+use super::Store;
 use super::flush::FLUSHES_PER_ROUND_MAX;
 use super::journal::FilePhase;
 use super::manifest::Then;
-use super::outbox::{Purpose, SegmentAt};
-use super::{LogId, Store};
 use crate::format::layout::journal_path;
 use crate::format::manifest::Record;
-use crate::io::{FileKey, FileOp};
+use crate::ids::{FileKey, LogId, SegmentAt};
+use crate::io::FileOp;
+use crate::io::outbox::Purpose;
 use crate::log::segment::SegmentPhase;
 use crate::log::state::Log;
 
@@ -88,7 +89,7 @@ impl Store {
             StopPhase::Sealing => self.proceed_sealing(now),
             StopPhase::Marking => {}
             StopPhase::Leaving => {
-                if self.is_idle() && !self.manifest.wants_seal() {
+                if self.is_idle() && !self.manifest.wants_mark_group() {
                     self.stop.become_next(StopPhase::Done);
                 }
             }
@@ -125,7 +126,7 @@ impl Store {
         for _ in 0..=self.flush_list.len() / FLUSHES_PER_ROUND_MAX {
             self.flush_listed(now);
         }
-        self.journal.is_seal_due |= self.journal.wants_witness();
+        self.journal.is_mark_due |= self.journal.wants_mark();
         self.seal_journal(now);
         if self.is_idle() {
             self.stop.become_next(StopPhase::Leaving);
@@ -152,7 +153,7 @@ impl Store {
             return;
         }
         // Sealed segments need no witness, so no file has to wait for one.
-        self.journal.witnesses.clear();
+        self.journal.marks.clear();
         self.bind_retirement(self.journal.durable_seq);
         self.retire_old_files();
         self.retire_files();

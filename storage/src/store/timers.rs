@@ -12,7 +12,8 @@ use std::time::Duration;
 use model::fatal::Fatal;
 use model::time::{Instant, Now};
 
-use super::{LogId, Store};
+use super::Store;
+use crate::ids::LogId;
 
 /// Timers handled in one call at most.
 const TIMERS_PER_CALL_MAX: usize = 1_024;
@@ -55,13 +56,13 @@ impl Store {
     /// # Errors
     /// A write does not come back (A10): the process must end.
     pub fn handle_timeout(&mut self, now: Now) -> Result<(), Fatal> {
-        if self.journal.seal_at.is_some_and(|due| due <= now.instant) {
-            self.journal.seal_at = None;
-            self.journal.is_seal_due = true;
+        if self.journal.mark_at.is_some_and(|due| due <= now.instant) {
+            self.journal.mark_at = None;
+            self.journal.is_mark_due = true;
         }
-        if self.manifest.seal_at.is_some_and(|due| due <= now.instant) {
-            self.manifest.seal_at = None;
-            self.manifest.is_seal_due = true;
+        if self.manifest.mark_at.is_some_and(|due| due <= now.instant) {
+            self.manifest.mark_at = None;
+            self.manifest.is_mark_due = true;
         }
         self.handle_memory_timers(now.instant);
         self.handle_age_timers(now.instant);
@@ -79,8 +80,8 @@ impl Store {
         // A store that stops asks for no space and deletes nothing by age.
         let is_serving = !self.stop.is_begun();
         let candidates = [
-            self.journal.seal_at,
-            self.manifest.seal_at,
+            self.journal.mark_at,
+            self.manifest.mark_at,
             self.memory_timers.next(),
             self.age_timers.next(),
             self.reads.wake_at,
@@ -104,7 +105,7 @@ impl Store {
     }
 
     fn handle_age_timers(&mut self, now: Instant) {
-        let age = Duration::from_millis(self.config.tail_age_ms);
+        let age = Duration::from_millis(self.config.write_buffer_age_ms);
         for _ in 0..TIMERS_PER_CALL_MAX {
             let Some(id) = self.age_timers.pop_due(now) else {
                 return;

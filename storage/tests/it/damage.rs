@@ -17,7 +17,9 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use model::prng::Prng;
-use storage::exec::{MemoryDisk, Severity, Verdict};
+use storage::check::Verdict;
+use storage::disk::MemoryDisk;
+use storage::recovery::Severity;
 
 use crate::kit::judge::{Outcome, Start, judge};
 use crate::kit::scene::{Scene, Stop};

@@ -7,7 +7,8 @@
 
 use model::ids::TopicPartition;
 use model::prng::Prng;
-use storage::exec::{Disk, MemoryDisk, Severity, recover};
+use storage::disk::{Disk, MemoryDisk};
+use storage::recovery::{Severity, recover};
 use storage::{IoError, LogId};
 
 use crate::kit::cutting::{Cut, CuttingDisk};
@@ -25,7 +26,9 @@ type Content = (
     Vec<Vec<u8>>,
 );
 
-fn start(disk: &mut impl Disk) -> Result<storage::exec::Recovered, storage::exec::RecoverError> {
+fn start(
+    disk: &mut impl Disk,
+) -> Result<storage::recovery::Recovered, storage::recovery::RecoverError> {
     recover(disk, SHARD, now().wall.as_millis())
 }
 
@@ -165,7 +168,7 @@ impl Disk for Failing {
     fn flush(&mut self) -> Result<(), IoError> {
         Err(IoError::Device(5))
     }
-    fn list(&self, _: &str) -> Result<Vec<storage::exec::DirEntry>, IoError> {
+    fn list(&self, _: &str) -> Result<Vec<storage::disk::DirEntry>, IoError> {
         panic!("read before the flush")
     }
     fn read(&self, _: &str, _: u64, _: usize) -> Result<Vec<u8>, IoError> {

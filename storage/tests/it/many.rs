@@ -13,7 +13,8 @@ use model::batch::{BatchBuilder, BatchInfo, NewRecord};
 use model::ids::{PartitionId, TopicId, TopicPartition};
 use model::limits::BLOCK_BYTES;
 use model::prng::Prng;
-use storage::exec::{DirEntry, Disk, MemoryDisk, open_or_format, recover};
+use storage::disk::{DirEntry, Disk, MemoryDisk};
+use storage::recovery::{open_or_format, recover};
 use storage::{IoError, LogConfig};
 
 use crate::kit::scene::REQUEST;
@@ -53,7 +54,7 @@ impl Disk for Counting {
         }
         self.disk.read(path, position, len)
     }
-    fn expect(&self, path: &str, parts: &[Range<u64>]) {
+    fn prefetch(&self, path: &str, parts: &[Range<u64>]) {
         assert!(parts.iter().any(|part| !part.is_empty()), "{path}");
         let mut expected = self.expected.borrow_mut();
         assert!(expected.insert(path.to_owned()), "{path} is expected twice");

@@ -5,11 +5,11 @@ use model::offset::{LeaderEpoch, Offset};
 
 use super::Ends;
 use crate::format::FormatError;
-use crate::format::frame::{Beside, Frame, FrameKind};
+use crate::format::frame::{CrossMark, Frame, FrameKind};
 use crate::format::journal::{
     AppendEntry, ENTRY_BYTES, Entry, GroupBuilder, SegDurableEntry, ends, entries,
 };
-use crate::store::LogId;
+use crate::ids::LogId;
 
 fn known() -> Ends {
     Ends {
@@ -31,11 +31,11 @@ fn frame() -> Frame {
         count: 0,
         body_len: 0,
         flags: 0,
-        beside: Beside::default(),
+        cross_mark: CrossMark::default(),
     }
 }
 
-fn witness() -> SegDurableEntry {
+fn mark() -> SegDurableEntry {
     SegDurableEntry {
         log: LogId(3),
         segment: [4; 16],
@@ -68,7 +68,7 @@ fn bytes_of(mut builder: GroupBuilder) -> Vec<u8> {
 }
 
 /// Makes header and checksums good again after the body was altered.
-fn sealed_again(bytes: &[u8]) -> Vec<u8> {
+fn with_new_checksum(bytes: &[u8]) -> Vec<u8> {
     let (found, _) = Frame::peek(FrameKind::Journal, bytes).unwrap();
     let body = bytes[128..128 + found.body_len as usize].to_vec();
     let group = found.encode(FrameKind::Journal, vec![Bytes::from(body)]);
@@ -83,7 +83,7 @@ fn ends_come_first_and_do_not_show_among_the_entries() {
     builder.ends(&known());
     assert!(builder.is_empty(), "a seal says where logs ended, too");
     builder.append(&append(), [Bytes::from_static(b"batch")]);
-    builder.seg_durable(&witness());
+    builder.seg_durable(&mark());
     assert!(!builder.is_empty());
     assert_eq!(builder.bytes(), 3 * ENTRY_BYTES + 2 * 16 + 5);
     let bytes = bytes_of(builder);
@@ -91,14 +91,14 @@ fn ends_come_first_and_do_not_show_among_the_entries() {
     assert_eq!(ends(&group), Ok(Some(known())));
     let found = entries(&group).unwrap();
     assert!(matches!(found[0], Entry::Append(entry, b"batch") if entry.log == LogId(3)));
-    assert_eq!(found[1], Entry::SegDurable(witness()));
+    assert_eq!(found[1], Entry::SegDurable(mark()));
     assert_eq!(found.len(), 2);
 }
 
 #[test]
 fn a_group_without_them_says_nothing() {
     let mut builder = GroupBuilder::default();
-    builder.seg_durable(&witness());
+    builder.seg_durable(&mark());
     for builder in [builder, GroupBuilder::default()] {
         let bytes = bytes_of(builder);
         let group = Frame::decode(FrameKind::Journal, &bytes).unwrap();
@@ -115,7 +115,7 @@ fn no_altered_byte_is_believed_even_if_the_group_vouches_for_it() {
     for at in body {
         let mut altered = bytes.clone();
         altered[at] ^= 0x40;
-        let altered = sealed_again(&altered);
+        let altered = with_new_checksum(&altered);
         let group = Frame::decode(FrameKind::Journal, &altered).unwrap();
         let is_in_reserve = (129..132).contains(&at) || (148..224).contains(&at);
         let is_covers_from = (136..144).contains(&at);
@@ -155,11 +155,11 @@ fn logs_out_of_order_and_ends_behind_an_entry_are_refused() {
         covers_from: 1,
         logs: Vec::new(),
     });
-    first.seg_durable(&witness());
+    first.seg_durable(&mark());
     let mut bytes = bytes_of(first);
     let (row, other) = bytes[128..128 + 2 * ENTRY_BYTES].split_at_mut(ENTRY_BYTES);
     row.swap_with_slice(other);
-    let bytes = sealed_again(&bytes);
+    let bytes = with_new_checksum(&bytes);
     let group = Frame::decode(FrameKind::Journal, &bytes).unwrap();
     assert_eq!(ends(&group), Ok(None));
     assert!(matches!(
@@ -174,7 +174,7 @@ fn lengths_beyond_the_group_are_refused_before_anything_is_allocated() {
     builder.ends(&known());
     let mut bytes = bytes_of(builder);
     bytes[132..136].copy_from_slice(&u32::MAX.to_le_bytes());
-    let bytes = sealed_again(&bytes);
+    let bytes = with_new_checksum(&bytes);
     let group = Frame::decode(FrameKind::Journal, &bytes).unwrap();
     assert!(ends(&group).is_err());
     assert!(entries(&group).is_err());

@@ -10,13 +10,14 @@ use bytes::{Bytes, BytesMut};
 use model::batch::crc_with_batch;
 use model::offset::{LeaderEpoch, Offset};
 
+use crate::buffers::{Gathered, Pieces};
+use crate::cache::{CachedBatch, CachedBlock};
 use crate::format::round_up;
 use crate::format::segment::{GROUP_HEADER_BYTES, GroupHeader};
-use crate::io::Pieces;
+use crate::ids::LogId;
 use crate::log::state::{GroupInFlight, Log};
-use crate::log::tail::TailBatch;
-use crate::store::cache::{CachedBatch, CachedBlock, Gathered};
-use crate::store::{LogId, Store};
+use crate::log::write_buffer::BufferedBatch;
+use crate::store::Store;
 use model::wire::Writer;
 
 /// Bytes of batches in one group, unless a single batch is larger.
@@ -37,7 +38,7 @@ pub(super) struct Cut {
 }
 
 impl Cut {
-    fn of(batch: &TailBatch) -> Self {
+    fn of(batch: &BufferedBatch) -> Self {
         Self {
             upto: batch.last.next(),
             bytes: batch.bytes.len(),
@@ -49,7 +50,7 @@ impl Cut {
         }
     }
 
-    fn add(&mut self, batch: &TailBatch) {
+    fn add(&mut self, batch: &BufferedBatch) {
         self.upto = batch.last.next();
         self.bytes += batch.bytes.len();
         self.batches += 1;
@@ -80,7 +81,7 @@ impl Store {
             let (whole, gathered) = log.gather(cut, header, (whole, &mut self.header));
             return (Pieces::from_iter([whole]), Some(gathered));
         }
-        let crc = |crc, batch: &TailBatch| crc_with_batch(crc, &batch.bytes);
+        let crc = |crc, batch: &BufferedBatch| crc_with_batch(crc, &batch.bytes);
         let crc = log.batches_of(cut).fold(0, crc);
         header.encode_into((cut.bytes, crc), &mut self.header);
         let mut pieces = self.outbox.list(1 + cut.batches as usize);
@@ -93,7 +94,7 @@ impl Store {
 impl Log {
     /// The run of batches from `flushing_upto` that fits into `left` bytes of the segment.
     pub(super) fn cut_group(&self, left: u64) -> Option<Cut> {
-        let mut batches = self.tail.iter_from(self.flushing_upto);
+        let mut batches = self.buffer.iter_from(self.flushing_upto);
         let first = batches.next()?;
         let fits = |bytes: usize| round_up(GROUP_HEADER_BYTES + bytes) as u64 <= left;
         if !fits(first.bytes.len()) {
@@ -110,8 +111,8 @@ impl Log {
         Some(cut)
     }
 
-    fn batches_of(&self, cut: &Cut) -> impl Iterator<Item = &TailBatch> {
-        self.tail.iter_range(self.flushing_upto, cut.upto)
+    fn batches_of(&self, cut: &Cut) -> impl Iterator<Item = &BufferedBatch> {
+        self.buffer.iter_range(self.flushing_upto, cut.upto)
     }
 
     /// Copies header and batches together, into empty memory of the cache.
@@ -142,7 +143,7 @@ impl Log {
     ) -> CachedBlock {
         let gathered = group.payload.map(|payload| block.push_gathered(payload));
         let mut start = 0;
-        while let Some(batch) = self.tail.take_below(group.upto) {
+        while let Some(batch) = self.buffer.take_below(group.upto) {
             let len = batch.bytes.len();
             let (piece, from) = match gathered {
                 Some(piece) => (piece, start),

@@ -1,8 +1,7 @@
 //! Tests of the bound on open files.
 
 use super::*;
-use crate::store::LogId;
-use crate::store::outbox::SegmentKey;
+use crate::ids::{LogId, SegmentKey};
 
 fn owner(number: u64) -> SegmentAt {
     SegmentAt {

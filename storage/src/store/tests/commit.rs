@@ -120,7 +120,7 @@ fn memory_durable_append_is_visible_at_once_and_durable_within_its_interval() {
 }
 
 #[test]
-fn silence_is_followed_by_one_sealing_group() {
+fn silence_is_followed_by_one_mark_group() {
     let mut world = World::new();
     let id = world.log(0);
     world.append(id, 1, 10);
@@ -136,7 +136,7 @@ fn silence_is_followed_by_one_sealing_group() {
 #[test]
 fn large_append_goes_to_its_segment_only() {
     let mut world = World::with(StoreConfig {
-        tail_bytes_max: 8 << 20,
+        write_buffer_bytes_max: 8 << 20,
         ..small_config()
     });
     let id = world.log(0);
@@ -155,7 +155,7 @@ fn large_append_goes_to_its_segment_only() {
 #[test]
 fn small_append_behind_a_large_one_waits_for_it() {
     let mut world = World::with(StoreConfig {
-        tail_bytes_max: 8 << 20,
+        write_buffer_bytes_max: 8 << 20,
         ..small_config()
     });
     let id = world.log(0);

@@ -11,11 +11,13 @@ use model::offset::Offset;
 use model::prng::Prng;
 
 use super::world::{World, small_config, split};
-use crate::exec::{Severity, check, recover};
+use crate::check::check;
 use crate::format::layout::SUPERBLOCK_A;
+use crate::ids::LogId;
 use crate::io::{FileOp, Io};
 use crate::log::{Compaction, LogConfig, ReadOutcome};
-use crate::store::{LogId, Store};
+use crate::recovery::{Severity, recover};
+use crate::store::Store;
 
 const KEYS: u64 = 24;
 const EPOCH: ProducerEpoch = ProducerEpoch::new(0);
@@ -388,7 +390,7 @@ fn producers_are_known_from_a_compacted_log_alone() {
         .map(|(path, _)| path)
         .collect();
     for path in snapshots.iter().filter(|path| path.ends_with(".snap")) {
-        crate::exec::Disk::remove(&mut world.disk, path).unwrap();
+        crate::disk::Disk::remove(&mut world.disk, path).unwrap();
     }
     let recovered = recover(&mut world.disk, world.config.shard, 0).unwrap();
     let store = Store::open(world.config.clone(), recovered, world.now);
@@ -478,7 +480,7 @@ fn a_transaction_whose_marker_was_compacted_is_over_for_an_old_snapshot_too() {
     assert!(world.store.meters().compactions.get() > 0);
     let files = world.disk.files().into_iter().map(|(path, _)| path);
     let newest = files.filter(|path| path.ends_with(".snap")).max().unwrap();
-    crate::exec::Disk::remove(&mut world.disk, &newest).unwrap();
+    crate::disk::Disk::remove(&mut world.disk, &newest).unwrap();
     let recovered = recover(&mut world.disk, world.config.shard, 0).unwrap();
     let store = Store::open(world.config.clone(), recovered, world.now);
     assert_eq!(store.bounds(id).unwrap().first_undecided, None);

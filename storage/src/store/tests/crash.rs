@@ -5,11 +5,12 @@ use model::offset::{LeaderEpoch, Offset};
 use model::prng::Prng;
 
 use super::world::{EPOCH_MS, World, batch, partition, small_config};
-use crate::exec::{Finding, Severity, recover};
 use crate::format::FLAG_END_KEPT;
 use crate::format::segment::SegmentHeader;
+use crate::ids::LogId;
 use crate::log::{Admit, Durability, LogConfig};
-use crate::store::{LogId, StoreConfig};
+use crate::recovery::{Finding, Severity, recover};
+use crate::store::StoreConfig;
 
 fn find(world: &mut World, number: u32) -> LogId {
     let found = world
@@ -72,7 +73,7 @@ fn carried_batches_survive_a_second_crash_at_any_moment() {
 #[test]
 fn batches_in_segments_and_journal_come_back_in_order() {
     let mut world = World::with(StoreConfig {
-        tail_bytes_max: 8 << 20,
+        write_buffer_bytes_max: 8 << 20,
         ..small_config()
     });
     let id = world.log_with(
@@ -293,9 +294,9 @@ fn memory_durable_batches_beyond_the_device_are_lost_and_offsets_go_on_from_what
 }
 
 #[test]
-fn rot_in_an_acknowledged_idle_segment_is_damage_and_not_a_torn_tail() {
+fn corruption_in_an_acknowledged_idle_segment_is_damage_and_not_a_torn_tail() {
     let mut world = World::with(StoreConfig {
-        tail_bytes_max: 8 << 20,
+        write_buffer_bytes_max: 8 << 20,
         ..small_config()
     });
     let (idle, busy) = (world.log(0), world.log(1));

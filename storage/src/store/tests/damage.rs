@@ -3,9 +3,11 @@
 use model::fatal::Reason;
 
 use super::world::{World, small_config, split};
-use crate::io::{Io, IoError, IoOutcome};
+use crate::disk::IoError;
+use crate::ids::LogId;
+use crate::io::{Io, IoOutcome};
 use crate::log::{LogConfig, ReadOutcome};
-use crate::store::{LogId, StoreConfig};
+use crate::store::StoreConfig;
 
 fn filled() -> (World, LogId, String) {
     let mut world = World::with(StoreConfig {
@@ -92,7 +94,7 @@ fn missing_segment_is_damage_and_not_an_empty_log() {
     assert_eq!(segment.file.take(), Some(key));
     assert!(world.store.open_files.doom(key));
     world.disk.put(&path, Vec::new());
-    crate::exec::Disk::remove(&mut world.disk, &path).unwrap();
+    crate::disk::Disk::remove(&mut world.disk, &path).unwrap();
     let (read, damaged) = walk(&mut world, id);
     assert!(!damaged.is_empty());
     assert_eq!(read.len() + damaged.len(), 30);

@@ -6,8 +6,9 @@ use model::offset::Offset;
 use model::prng::Prng;
 
 use super::world::{World, small_config, split};
+use crate::ids::LogId;
 use crate::log::{LogConfig, ReadOutcome, TimeLookup};
-use crate::store::{LogId, StoreConfig};
+use crate::store::StoreConfig;
 
 fn append_at(world: &mut World, id: LogId, compression: Compression, timestamps: &[i64]) {
     let mut builder = BatchBuilder::new(timestamps[0]).compression(compression);

@@ -4,10 +4,10 @@ use model::offset::{LeaderEpoch, Offset};
 use model::prng::Prng;
 
 use super::world::World;
-use crate::exec::Disk;
+use crate::disk::Disk;
 use crate::format::frame::{Frame, FrameKind};
+use crate::ids::LogId;
 use crate::log::{ReadOutcome, TimeLookup};
-use crate::store::LogId;
 
 const BLOCK: usize = 4_096;
 
@@ -100,7 +100,7 @@ fn a_lost_journal_file_moves_logs_to_where_no_lost_offset_can_be() {
     world.store.delete_records(world.now, ids[0], base);
     world.settle();
     let (mut world, report) = world.restart(&mut Prng::new(2));
-    let damage = crate::exec::Severity::Damage;
+    let damage = crate::recovery::Severity::Damage;
     assert!(report.findings.iter().all(|found| found.severity != damage));
     let bounds = world.store.bounds(ids[0]).unwrap();
     assert_eq!((bounds.log_start, bounds.log_end), (base, base.next()));

@@ -4,9 +4,10 @@ use model::offset::{LeaderEpoch, Offset};
 use model::prng::Prng;
 
 use super::world::{World, small_config};
-use crate::exec::{RecoverError, recover};
+use crate::ids::LogId;
 use crate::log::LogConfig;
-use crate::store::{LogId, StoreConfig};
+use crate::recovery::{RecoverError, recover};
+use crate::store::StoreConfig;
 
 fn world() -> World {
     World::with(StoreConfig {
@@ -88,7 +89,7 @@ fn the_prepared_file_is_gone_after_an_orderly_stop_and_harmless_after_a_crash() 
 }
 
 #[test]
-fn rot_in_the_present_file_is_named_although_the_prepared_one_is_newer() {
+fn corruption_in_the_present_file_is_named_although_the_prepared_one_is_newer() {
     let mut world = world();
     let id = world.log(0);
     for number in 1..=4 {

@@ -7,7 +7,7 @@ fn config() -> StoreConfig {
     StoreConfig {
         journal_bytes: 4 << 20,
         journal_first_bytes: 4 << 20,
-        tail_bytes_max: 32 << 20,
+        write_buffer_bytes_max: 32 << 20,
         open_files_max: 100,
         ..small_config()
     }
@@ -77,9 +77,9 @@ fn segments_of_thousands_of_logs_are_made_some_at_a_time() {
 
 #[test]
 fn a_store_whose_segments_do_not_keep_up_holds_acknowledgements_and_then_says_so() {
-    let tail_bytes_max = 64 << 10;
+    let write_buffer_bytes_max = 64 << 10;
     let mut world = World::with(StoreConfig {
-        tail_bytes_max,
+        write_buffer_bytes_max,
         ..config()
     });
     let ids: Vec<_> = (0..300).map(|number| world.log(number)).collect();

@@ -4,9 +4,11 @@ use model::offset::Offset;
 use model::prng::Prng;
 
 use super::world::{World, small_config, split};
-use crate::exec::{Disk, check};
+use crate::check::check;
+use crate::disk::Disk;
+use crate::ids::LogId;
 use crate::log::{LogConfig, ReadOutcome};
-use crate::store::{LogId, StoreConfig};
+use crate::store::StoreConfig;
 
 /// A log of several segments that was started again without one of them; gives its path and contents.
 fn lost() -> (World, LogId, String, Vec<u8>) {
@@ -80,7 +82,7 @@ fn a_missing_segment_is_named_until_the_log_start_passes() {
     world.settle();
     assert!(!is_named(&world, &path));
     let (world, report) = world.restart(&mut Prng::new(1));
-    let damage = crate::exec::Severity::Damage;
+    let damage = crate::recovery::Severity::Damage;
     assert!(report.findings.iter().all(|found| found.severity != damage));
     assert_eq!(world.store.bounds(id).unwrap().log_end, Offset::new(12));
 }

@@ -8,10 +8,11 @@ use model::offset::{LeaderEpoch, Offset};
 use model::prng::Prng;
 
 use super::world::{World, batch, partition, small_config, split};
-use crate::exec::Severity;
-use crate::exec::memory::AMPLE_BYTES;
+use crate::ids::LogId;
+use crate::io::AMPLE_BYTES;
 use crate::log::{Durability, LogConfig, ReadOutcome};
-use crate::store::{LogId, StoreConfig};
+use crate::recovery::Severity;
+use crate::store::StoreConfig;
 
 /// Age at which records go in every fifth history.
 const RETENTION_MS: u64 = 4_000;
@@ -80,7 +81,7 @@ impl Game {
         let mut prng = Prng::new(seed);
         let config = StoreConfig {
             cache_bytes_max: [0, 100_000, 1 << 20][usize::try_from(prng.below(3)).unwrap()],
-            tail_bytes_max: 100_000 << prng.below(5),
+            write_buffer_bytes_max: 100_000 << prng.below(5),
             ..small_config()
         };
         Self {

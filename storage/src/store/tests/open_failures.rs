@@ -4,9 +4,11 @@ use model::fatal::Reason;
 use model::prng::Prng;
 
 use super::world::{World, small_config};
-use crate::io::{FileOp, Io, IoError, IoOutcome};
+use crate::disk::IoError;
+use crate::ids::LogId;
+use crate::io::{FileOp, Io, IoOutcome};
 use crate::log::{LogConfig, ReadOutcome};
-use crate::store::{LogId, StoreConfig};
+use crate::store::StoreConfig;
 
 /// errno of a process with too many open files (`EMFILE`).
 const EMFILE: i32 = 24;
@@ -71,7 +73,7 @@ fn a_segment_that_cannot_be_opened_for_writing_ends_the_process() {
     for error in [IoError::Device(EMFILE), IoError::NotFound] {
         let mut world = World::with(StoreConfig {
             open_files_max: 1,
-            tail_bytes_max: 8 << 20,
+            write_buffer_bytes_max: 8 << 20,
             ..small_config()
         });
         let (first, second) = (world.log(0), world.log_with(1, LogConfig::default()));

@@ -3,8 +3,9 @@
 use model::prng::Prng;
 
 use super::world::{World, small_config};
+use crate::ids::LogId;
 use crate::log::ReadOutcome;
-use crate::store::{LogId, StoreConfig};
+use crate::store::StoreConfig;
 
 const BATCHES: u64 = 200;
 

@@ -3,8 +3,9 @@
 use model::offset::Offset;
 
 use super::world::{EPOCH_MS, World, batch, small_config};
+use crate::ids::LogId;
 use crate::log::LogConfig;
-use crate::store::{LogId, StoreEvent};
+use crate::store::StoreEvent;
 
 fn filled(config: LogConfig) -> (World, LogId) {
     let mut world = World::with(small_config());

@@ -4,12 +4,13 @@ use model::offset::{LeaderEpoch, Offset};
 use model::prng::Prng;
 
 use super::world::{EPOCH_MS, World, small_config};
-use crate::exec::recover;
+use crate::buffers::ReadBudget;
+use crate::ids::LogId;
 use crate::io::{FileOp, Io};
-use crate::log::LogConfig;
-use crate::log::ReadOutcome;
+use crate::log::{LogConfig, ReadOutcome};
+use crate::recovery::recover;
+use crate::store::StoreConfig;
 use crate::store::pressing::FULL_MAX;
-use crate::store::{LogId, ReadBudget, StoreConfig};
 
 fn paths(world: &World, ending: &str) -> Vec<String> {
     let files = world.disk.files();

@@ -1,10 +1,12 @@
 //! A device that is full, or nearly.
 
 use super::world::{World, small_config};
-use crate::exec::memory::AMPLE_BYTES;
-use crate::io::IoError;
+use crate::disk::IoError;
+use crate::ids::LogId;
+use crate::io::AMPLE_BYTES;
+use crate::io::alarm::{Alarm, SpaceLevel, SpaceLimit, SpaceLimits};
 use crate::log::LogConfig;
-use crate::store::{Alarm, LogId, SpaceLevel, SpaceLimit, SpaceLimits, StoreConfig, StoreEvent};
+use crate::store::{StoreConfig, StoreEvent};
 
 /// Limits that go by the share alone, so that a small device can be scarce.
 fn by_share() -> StoreConfig {

@@ -6,7 +6,8 @@ use model::fatal::{Fatal, Reason};
 use model::time::Instant;
 
 use super::world::World;
-use crate::store::{Alarm, StoreEvent};
+use crate::io::alarm::Alarm;
+use crate::store::StoreEvent;
 
 /// A store with one write on its way that the device keeps to itself.
 fn stalled() -> World {

@@ -3,7 +3,7 @@
 use model::prng::Prng;
 
 use super::world::World;
-use crate::io::IoError;
+use crate::disk::IoError;
 use crate::log::{Durability, LogConfig};
 
 #[test]
@@ -93,7 +93,7 @@ fn stop_without_room_ends_and_keeps_the_journal() {
 }
 
 #[test]
-fn stop_without_room_seals_the_journal() {
+fn stop_without_room_marks_the_journal() {
     let mut world = World::new();
     let id = world.log(0);
     world.settle();
@@ -114,7 +114,7 @@ fn stop_without_room_seals_the_journal() {
         .unwrap();
     assert!(world.disk.flip(&path, 4_096 + 300));
     let (world, report) = world.restart(&mut Prng::new(1));
-    let damage = crate::exec::Severity::Damage;
+    let damage = crate::recovery::Severity::Damage;
     assert!(report.findings.iter().any(|found| found.severity == damage));
     assert_eq!(world.store.bounds(id).unwrap().log_end.get(), 1);
 }

@@ -9,11 +9,13 @@ use model::offset::Offset;
 use model::prng::Prng;
 use model::time::{Instant, Now, Timestamp};
 
-use crate::exec::memory::AMPLE_BYTES;
-use crate::exec::{MemoryDisk, MemoryIo, Recovered, RecoveryReport, recover};
-use crate::io::{FileOp, Io, IoError, IoOutcome};
+use crate::buffers::ReadBudget;
+use crate::disk::{IoError, MemoryDisk};
+use crate::ids::LogId;
+use crate::io::{AMPLE_BYTES, FileOp, Io, IoOutcome, MemoryIo};
 use crate::log::{LogConfig, ReadOutcome};
-use crate::store::{Appended, LogId, ReadBudget, Store, StoreConfig, StoreEvent};
+use crate::recovery::{Recovered, RecoveryReport, recover};
+use crate::store::{Appended, Store, StoreConfig, StoreEvent};
 
 /// Wall clock at the start of every test, ms.
 pub(super) const EPOCH_MS: i64 = 1_700_000_000_000;
@@ -39,8 +41,8 @@ pub(super) fn small_config() -> StoreConfig {
         shard: ShardId::new(0),
         journal_bytes: 256 * 1024,
         journal_first_bytes: 128 * 1024,
-        tail_bytes_max: 1 << 20,
-        tail_age_ms: 5_000,
+        write_buffer_bytes_max: 1 << 20,
+        write_buffer_age_ms: 5_000,
         cache_bytes_max: 1 << 20,
         open_files_max: 8,
         manifest_bytes: 64 * 1024,
@@ -131,7 +133,7 @@ impl World {
 
     /// Ends a round and takes what the store wants done, without doing it.
     pub(super) fn round(&mut self) {
-        self.store.seal_round(self.now);
+        self.store.close_round(self.now);
         while let Some(io) = self.store.poll_io() {
             self.pending.push_back(io);
         }

@@ -7,7 +7,7 @@
 
 use model::prng::Prng;
 use storage::IoError;
-use storage::exec::{DirEntry, Disk, MemoryDisk};
+use storage::disk::{DirEntry, Disk, MemoryDisk};
 
 /// Bytes that a device writes at once.
 const SECTOR: usize = 512;

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 
 use model::limits::GROUPS_INFLIGHT_MAX;
 use storage::LogId;
-use storage::exec::{Disk, MemoryDisk};
+use storage::disk::{Disk, MemoryDisk};
 use storage::format::Uid;
-use storage::format::frame::{Beside, FRAME_BYTES, Frame, FrameKind, lineage_tag};
+use storage::format::frame::{CrossMark, FRAME_BYTES, Frame, FrameKind, lineage_tag};
 use storage::format::journal::{Entry, JournalHeader, SegDurableEntry, entries};
 use storage::format::layout::{parse_journal, parse_manifest, parse_segment};
 use storage::format::manifest::{FLAG_CHECKPOINT_END, Record, records};
@@ -40,7 +40,7 @@ struct Group {
     is_header_left: bool,
     is_left: bool,
     appends: Vec<(LogId, u64)>,
-    witnesses: Vec<SegDurableEntry>,
+    marks: Vec<SegDurableEntry>,
     records: Vec<Record>,
 }
 
@@ -53,14 +53,14 @@ impl Evidence {
         evidence.look_at_manifest(&manifest, &journals);
         // What a manifest says that lost its end is what it said then.
         let read: Vec<&Group> = manifest.iter().take_while(|group| group.is_left).collect();
-        let claim = read.last().map(|group| group.frame.beside);
+        let claim = read.last().map(|group| group.frame.cross_mark);
         for groups in by_lineage(&journals) {
             evidence.look_at_journal(damaged, &groups, claim.unwrap_or_default());
         }
-        let witnesses = journals.iter().filter(|group| group.is_left);
-        let witnesses: Vec<_> = witnesses.flat_map(|group| &group.witnesses).collect();
+        let marks = journals.iter().filter(|group| group.is_left);
+        let marks: Vec<_> = marks.flat_map(|group| &group.marks).collect();
         for (path, _) in intact.files() {
-            evidence.look_at_segment((intact, damaged), &path, (&read, &witnesses));
+            evidence.look_at_segment((intact, damaged), &path, (&read, &marks));
         }
         evidence
     }
@@ -80,15 +80,17 @@ impl Evidence {
         let headers = manifest.iter().filter(|group| group.is_header_left);
         let own = headers.map(|group| group.frame.durable_through).max();
         let journals = journals.iter().filter(|group| group.is_header_left);
-        let theirs = journals.map(|group| group.frame.beside).max();
+        let theirs = journals.map(|group| group.frame.cross_mark).max();
         let generation = manifest.first().and_then(|group| generation(&group.path));
-        let theirs = theirs.filter(|beside| Some(beside.of) == generation);
-        let told = own.max(theirs.map(|beside| beside.through)).unwrap_or(0);
+        let theirs = theirs.filter(|cross_mark| Some(cross_mark.of) == generation);
+        let told = own
+            .max(theirs.map(|cross_mark| cross_mark.through))
+            .unwrap_or(0);
         let mut lost = manifest.iter().filter(|group| !group.is_left);
         self.is_manifest_untold |= lost.any(|group| group.frame.seq > told);
     }
 
-    fn look_at_journal(&mut self, damaged: &MemoryDisk, groups: &[&Group], claim: Beside) {
+    fn look_at_journal(&mut self, damaged: &MemoryDisk, groups: &[&Group], claim: CrossMark) {
         let headers = groups.iter().filter(|group| group.is_header_left);
         let durable = headers.map(|group| group.frame.durable_through).max();
         let left = groups.iter().filter(|group| group.is_left);
@@ -116,7 +118,7 @@ impl Evidence {
         &mut self,
         (intact, damaged): (&MemoryDisk, &MemoryDisk),
         path: &str,
-        (manifest, witnesses): (&[&Group], &[&SegDurableEntry]),
+        (manifest, marks): (&[&Group], &[&SegDurableEntry]),
     ) {
         let name = path.rsplit('/').next().unwrap_or(path);
         let bytes = intact.contents(path).unwrap_or_default();
@@ -139,8 +141,8 @@ impl Evidence {
             return;
         }
         let newest = groups.iter().filter_map(is_left).max().unwrap_or(0);
-        let witnessed = witnesses.iter().filter(|witness| witness.segment == uid);
-        let witnessed = witnessed.map(|witness| witness.group_seq + 1).max();
+        let marked = marks.iter().filter(|mark| mark.segment == uid);
+        let marked = marked.map(|mark| mark.group_seq + 1).max();
         let records = manifest.iter().flat_map(|group| &group.records);
         let sealed = records.filter_map(|record| match record {
             Record::SegmentSeal {
@@ -148,7 +150,7 @@ impl Evidence {
             } if *of == uid => Some(*groups),
             _ => None,
         });
-        let told = witnessed.max(sealed.max()).unwrap_or(0);
+        let told = marked.max(sealed.max()).unwrap_or(0);
         let told = told.max(newest.saturating_sub(INFLIGHT));
         let mut lost = groups.iter().filter(|group| is_left(group).is_none());
         if let Some((_, first, _)) = lost.find(|(_, header, _)| header.number >= told) {
@@ -205,7 +207,7 @@ fn groups_of(
             is_header_left: is_left((intact, damaged), path, (at, FRAME_BYTES)),
             is_left: is_left((intact, damaged), path, (at, group.len)),
             appends: Vec::new(),
-            witnesses: Vec::new(),
+            marks: Vec::new(),
             records: Vec::new(),
         };
         match kind {
@@ -216,7 +218,7 @@ fn groups_of(
                         Entry::Append(append, _) => {
                             out.appends.push((append.log, append.first.get()));
                         }
-                        Entry::SegDurable(witness) => out.witnesses.push(witness),
+                        Entry::SegDurable(mark) => out.marks.push(mark),
                     }
                 }
             }

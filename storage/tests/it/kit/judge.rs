@@ -13,9 +13,10 @@ use model::batch::{BatchBuilder, BatchInfo, NewRecord};
 use model::ids::TopicPartition;
 use model::offset::Offset;
 use model::time::Now;
-use storage::exec::{
-    CheckReport, Finding, MemoryDisk, RecoverError, Recovered, Severity, SuperblockError, Verdict,
-    check, open_or_format, recover,
+use storage::check::{CheckReport, Verdict, check};
+use storage::disk::MemoryDisk;
+use storage::recovery::{
+    Finding, RecoverError, Recovered, Severity, SuperblockError, open_or_format, recover,
 };
 use storage::{LogId, ReadOutcome};
 
@@ -216,7 +217,7 @@ impl Judge<'_> {
             );
             assert_eq!(one.tail, two.tail, "{tp}");
             assert_eq!(one.epoch, two.epoch, "{tp}");
-            let ends = |log: &storage::exec::RecoveredLog| {
+            let ends = |log: &storage::recovery::RecoveredLog| {
                 let ends = log.segments.iter().map(|s| (s.uid, s.upto, s.valid_end));
                 ends.collect::<Vec<_>>()
             };

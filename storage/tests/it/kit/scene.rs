@@ -12,7 +12,8 @@ use model::batch::{BatchBuilder, BatchInfo, NewRecord, stamp_offset_epoch};
 use model::ids::{BrokerId, PartitionId, TopicId, TopicPartition};
 use model::offset::{LeaderEpoch, Offset};
 use model::prng::Prng;
-use storage::exec::{FormatRequest, MemoryDisk, Severity, open_or_format, recover};
+use storage::disk::MemoryDisk;
+use storage::recovery::{FormatRequest, Severity, open_or_format, recover};
 use storage::{LogConfig, LogId};
 
 use super::world::{EPOCH_MS, SHARD, World, start};

@@ -6,7 +6,7 @@
 //! Source: reliability.md 2.1, 2.6; the catalogue in section 6.
 
 use model::prng::Prng;
-use storage::exec::{Disk, MemoryDisk};
+use storage::disk::{Disk, MemoryDisk};
 
 use super::scene::Scene;
 

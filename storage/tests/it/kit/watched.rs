@@ -8,7 +8,7 @@
 use std::cell::Cell;
 
 use storage::IoError;
-use storage::exec::{DirEntry, Disk, MemoryDisk};
+use storage::disk::{DirEntry, Disk, MemoryDisk};
 
 /// Calls of one run.
 const CALLS_MAX: u64 = 20_000;

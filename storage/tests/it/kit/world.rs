@@ -11,9 +11,11 @@ use model::ids::ShardId;
 use model::offset::Offset;
 use model::prng::Prng;
 use model::time::{Instant, Now, Timestamp};
-use storage::exec::{MemoryDisk, MemoryIo, Recovered};
-use storage::store::{ReadBudget, StoreEvent};
-use storage::{Io, LogId, ReadOutcome, Store, StoreConfig};
+use storage::disk::MemoryDisk;
+use storage::io::MemoryIo;
+use storage::recovery::Recovered;
+use storage::store::StoreEvent;
+use storage::{Io, LogId, ReadBudget, ReadOutcome, Store, StoreConfig};
 
 /// Wall clock at the start of every test, ms.
 pub(crate) const EPOCH_MS: i64 = 1_700_000_000_000;
@@ -26,8 +28,8 @@ pub(crate) fn config(seed: u64) -> StoreConfig {
         shard: SHARD,
         journal_bytes: 96 * 1024,
         journal_first_bytes: 64 * 1024,
-        tail_bytes_max: 96 * 1024,
-        tail_age_ms: 5_000,
+        write_buffer_bytes_max: 96 * 1024,
+        write_buffer_age_ms: 5_000,
         cache_bytes_max: 0,
         open_files_max: 8,
         manifest_bytes: 32 * 1024,
@@ -68,7 +70,7 @@ impl World {
 
     /// Takes what the store wants done.
     pub(crate) fn round(&mut self) {
-        self.store.seal_round(self.now);
+        self.store.close_round(self.now);
         while let Some(io) = self.store.poll_io() {
             self.pending.push_back(io);
         }
