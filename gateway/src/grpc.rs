@@ -3,7 +3,7 @@
 //! Owns: messages in protobuf, to and from those of HTTP.
 //! Never: has an operation of its own: it calls the HTTP operations, so that all front ends agree.
 //! Invariants: tonic's futures may change threads, ours may not: calls come through a channel.
-//! Source: docs/design/gateway.md#grpc; grpc/grpc doc/PROTOCOL-HTTP2.md.
+//! Source: docs/design/gateway.md#grpc; the specification "gRPC over HTTP2".
 
 mod messages;
 pub(crate) mod metered;

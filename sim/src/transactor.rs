@@ -5,7 +5,7 @@
 //! Never: has two requests under way, so at most one transaction is in doubt.
 //! Invariants: a committed transaction is read whole and once, an aborted one not at all, and the group's offset is that of the
 //! last committed one.
-//! Source: docs/design/kafka.md#transactions, docs/design/testing.md#checked-properties (H14 to H16); KIP-98, KIP-890.
+//! Source: docs/design/kafka.md#transactions, docs/design/testing.md#checked-properties (H5, H11); KIP-98, KIP-890.
 
 use std::collections::BTreeMap;
 

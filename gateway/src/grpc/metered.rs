@@ -3,7 +3,7 @@
 //! Owns: reserving it from the length prefix, before tonic buffers the message.
 //! Never: looks into a message.
 //! Invariants: a call is charged for its largest message until its body is dropped, because the buffer does not shrink.
-//! Source: grpc/grpc doc/PROTOCOL-HTTP2.md, "Length-Prefixed-Message".
+//! Source: the specification "gRPC over HTTP2", "Length-Prefixed-Message".
 
 use std::pin::Pin;
 use std::sync::Arc;
