@@ -13,13 +13,11 @@ pub(crate) mod cat;
 pub(crate) mod certs;
 pub(crate) mod check;
 pub(crate) mod client;
-pub(crate) mod clock;
 mod configuration;
 pub(crate) mod consume;
 pub(crate) mod context;
 pub(crate) mod doctor;
 pub(crate) mod explore;
-pub(crate) mod failure;
 pub(crate) mod format;
 pub(crate) mod group;
 pub(crate) mod http;
@@ -50,9 +48,10 @@ use std::time::Duration;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use rapidmq_perf::bench::Target;
 
+use crate::clock;
+use crate::failure::{self, Failure, Kind};
 use client::{Access, Cluster, Login};
 use context::{Chosen, Context};
-use failure::{Failure, Kind};
 use output::Format;
 
 /// A message broker for Linux: thread-per-core, io_uring, Kafka protocol, durable by default.

@@ -23,7 +23,7 @@ pub(crate) use value::{is_off, number};
 
 use api::operator::Setting;
 
-use crate::cli::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use environment::Owner;
 
 /// Where a value came from, weakest first.

@@ -7,7 +7,9 @@
 
 mod boot;
 mod cli;
+mod clock;
 mod config;
+mod failure;
 mod logging;
 mod secrets;
 

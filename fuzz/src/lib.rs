@@ -29,9 +29,7 @@ pub mod tls_records;
 
 // Links to parts of the root package, which is no library, at the paths they have there.
 #[expect(dead_code, reason = "the binary uses the rest")]
-mod cli {
-    pub(crate) mod failure;
-}
-#[expect(dead_code, reason = "the binary uses the rest")]
 #[expect(unused_imports, reason = "the binary uses the rest")]
 mod config;
+#[expect(dead_code, reason = "the binary uses the rest")]
+mod failure;

@@ -6,7 +6,7 @@
 //! Source: docs/design/interface.md#conventions.
 
 use super::value::ValueKind;
-use crate::cli::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 
 /// One configuration key.
 #[derive(Clone, Copy, Debug, PartialEq)]

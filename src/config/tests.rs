@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 
 use super::{KEYS, Origin, Settings, markdown};
 
-fn fails(set: impl FnOnce(&mut Settings) -> Result<(), crate::cli::failure::Failure>) -> String {
+fn fails(set: impl FnOnce(&mut Settings) -> Result<(), crate::failure::Failure>) -> String {
     let mut settings = Settings::defaults();
     set(&mut settings).expect_err("refused").to_string()
 }

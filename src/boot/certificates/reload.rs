@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use tls::Acceptor;
 
 use super::Files;
-use crate::cli::clock;
+use crate::clock;
 
 /// How often the files are compared with those in use.
 const LOOK_EVERY: Duration = Duration::from_secs(10);

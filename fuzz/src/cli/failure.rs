@@ -1,1 +1,0 @@
-../../../src/cli/failure.rs
