@@ -5,11 +5,14 @@
 //! Invariants: values were validated when they were parsed.
 //! Source: docs/design/kafka.md#configs, docs/design/interface.md#conventions.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use api::access::Policy;
+use crypto::jwt::{Identity, JwtError};
 use model::ids::BrokerId;
 
 use crate::audit::AuditConfig;
-use crate::login::LoginConfig;
 
 /// The operator's settings that the core needs.
 #[derive(Clone, Debug)]
@@ -75,4 +78,29 @@ impl Default for BrokerConfig {
             static_values: Vec::new(),
         }
     }
+}
+
+/// Login settings.
+#[derive(Clone, Debug, Default)]
+pub struct LoginConfig {
+    /// `login.max-session`.
+    pub session_max: Option<Duration>,
+    /// Checks the tokens of the identity provider, if there is one.
+    pub provider: Option<Arc<dyn Provider>>,
+    /// `oauth.name-prefix`: it keeps the provider's names apart from all others.
+    pub name_prefix: String,
+    /// Names that no token of the provider may have, besides those of local users.
+    pub reserved_names: Vec<String>,
+}
+
+/// An identity provider whose keys change while the broker runs.
+pub trait Provider: std::fmt::Debug + Send + Sync {
+    /// A number that changes with the keys. A data core calls this, so it must not wait.
+    fn edition(&self) -> u64;
+
+    /// Checks a token against the keys at hand. Only jobs call this.
+    ///
+    /// # Errors
+    /// The token is not valid at `now_ms`.
+    fn verify(&self, token: &[u8], now_ms: i64) -> Result<Identity, JwtError>;
 }

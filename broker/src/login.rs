@@ -32,6 +32,7 @@ use model::time::{Instant, Now};
 use self::budget::{Budget, Charge, Guesser};
 use self::evidence::Evidence;
 use self::recent::Recent;
+pub use crate::config::{LoginConfig, Provider};
 use crate::metadata::users::hash_of;
 use crate::metadata::{Image, User};
 
@@ -45,31 +46,6 @@ const WAIT_STEP: Duration = Duration::from_millis(100);
 const CACHE_LIFETIME: Duration = Duration::from_secs(10 * 60);
 /// spec: RFC 7628 3.2.2
 const INVALID_TOKEN: &str = r#"{"status":"invalid_token"}"#;
-
-/// Login settings.
-#[derive(Clone, Debug, Default)]
-pub struct LoginConfig {
-    /// `login.max-session`.
-    pub session_max: Option<Duration>,
-    /// Checks the tokens of the identity provider, if there is one.
-    pub provider: Option<Arc<dyn Provider>>,
-    /// `oauth.name-prefix`: it keeps the provider's names apart from all others.
-    pub name_prefix: String,
-    /// Names that no token of the provider may have, besides those of local users.
-    pub reserved_names: Vec<String>,
-}
-
-/// An identity provider whose keys change while the broker runs.
-pub trait Provider: std::fmt::Debug + Send + Sync {
-    /// A number that changes with the keys. A data core calls this, so it must not wait.
-    fn edition(&self) -> u64;
-
-    /// Checks a token against the keys at hand. Only jobs call this.
-    ///
-    /// # Errors
-    /// The token is not valid at `now_ms`.
-    fn verify(&self, token: &[u8], now_ms: i64) -> Result<Identity, JwtError>;
-}
 
 /// The logins of the networks that belong to one core.
 #[derive(Debug)]

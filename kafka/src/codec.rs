@@ -15,7 +15,6 @@ pub(crate) mod read;
 #[cfg(test)]
 mod tests;
 pub(crate) mod text;
-pub(crate) mod throttle;
 mod tolerant;
 pub(crate) mod write;
 

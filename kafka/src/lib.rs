@@ -22,6 +22,7 @@ mod login;
 mod session;
 mod tab;
 mod telemetry;
+mod throttle;
 mod trust;
 pub mod versions;
 

@@ -14,9 +14,9 @@ use api::ConnectionContext;
 use api::quota::{Account, Accounts, Payer};
 use model::time::Instant;
 
-use crate::codec::throttle;
 use crate::frame::{PREFIX_BYTES, Request};
 use crate::gather::{Exchange, Response};
+use crate::throttle;
 use crate::versions::ApiKey;
 
 /// The user of clients that have not logged in.

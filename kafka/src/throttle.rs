@@ -10,7 +10,7 @@ mod tests;
 
 use bytes::{Bytes, BytesMut};
 
-use super::read::Reader;
+use crate::codec::read::Reader;
 use crate::frame::PREFIX_BYTES;
 use crate::gather::{Exchange, Response};
 use crate::versions::{Api, ApiKey};
