@@ -24,8 +24,6 @@ use api::problem::BUSY;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
-use crate::start::GatewayConfig;
-
 pub(crate) use auditing::forward;
 pub(crate) use needs::{Needs, On};
 pub(crate) use peer::Peer;
@@ -46,11 +44,15 @@ pub(crate) struct Access {
 }
 
 impl Access {
-    pub(crate) fn new(config: &GatewayConfig) -> Self {
+    pub(crate) fn new(
+        policy: Policy,
+        tls: Option<Arc<tls::Acceptor>>,
+        mechanisms: Vec<Mechanism>,
+    ) -> Self {
         Self {
-            policy: config.policy.clone(),
-            tls: config.tls.clone(),
-            mechanisms: config.mechanisms.clone(),
+            policy,
+            tls,
+            mechanisms,
             sessions: RefCell::default(),
             shares: RefCell::default(),
             lobby: RefCell::default(),

@@ -25,7 +25,7 @@ use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::clock;
 use crate::configs::{self, Settings};
-use crate::groups::moving::{self, Committed};
+use crate::offsets::{self, Committed};
 
 /// How long a change can be undone.
 pub(crate) const UNDO_TIME: Duration = Duration::from_secs(600);
@@ -221,7 +221,7 @@ pub(crate) async fn undo(ask: Ask) -> Result<Answer, Problem> {
     let undone = match change.undo {
         Undo::Never => Err(refuse("has no way back")),
         Undo::Offsets { group, before } => {
-            moving::restore(&*ask.visitor.cores()?, &group, before).await
+            offsets::restore(&*ask.visitor.cores()?, &group, before).await
         }
         Undo::Configs { resource, before } => {
             configs::set(&*ask.visitor.cores()?, (&resource, &before, false)).await

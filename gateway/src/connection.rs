@@ -21,9 +21,9 @@ use crate::access::Peer;
 use crate::either::{Either, either};
 use crate::grpc;
 use crate::opening::{self, Opening};
-use crate::routes;
 use crate::server::Begun;
 use crate::state::Phase;
+use crate::{routes, socket};
 
 /// Bytes of a request head that are read before the connection is dropped. Below this, the client
 /// gets an error response.
@@ -60,8 +60,9 @@ pub(crate) async fn converse(stream: TcpStream, peer: &Rc<Peer>, begun: &Begun) 
         Either::First(None) | Either::Second(()) => return,
     };
     let _counted = is_from_before.then(|| Counted::new(begun));
-    let service =
-        service_fn(|request| async { Ok::<_, Infallible>(routes::answer(peer, request).await) });
+    let service = service_fn(|request| async {
+        Ok::<_, Infallible>(routes::answer(peer, request, socket::open).await)
+    });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIME_MAX)

@@ -100,7 +100,7 @@ impl Desk {
         process::note_start(&process);
         Self {
             state,
-            access: Access::new(&config),
+            access: Access::new(config.policy, config.tls, config.mechanisms),
             hosts: config.hosts,
             limits: config.limits,
             version: config.version,

@@ -12,7 +12,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use api::access::Resource;
-use api::group::{GroupState, GroupView};
+use api::group::GroupState;
 use api::metadata::TopicView;
 use api::problem::{UNKNOWN_GROUP, UNKNOWN_TOPIC};
 use api::{GroupCommand, GroupReply, Problem, Reply};
@@ -24,14 +24,13 @@ use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::changes::Undo;
 use crate::clock;
-use crate::cores::Cores;
 use crate::desk::Desk;
-use crate::history::real;
+use crate::float::real;
 use crate::list::{Column, List};
+use crate::offsets::{self, Committed, view};
 use crate::tables::{Group, Tables};
 use crate::topics::{is_dry_run, plan};
 use lag::{Behind, Pace, Place, Trend};
-use moving::Committed;
 
 /// Parameters of the list of groups.
 pub(crate) const PARAMETERS: &[&str] = &["q", "sort", "limit", "page", "topic"];
@@ -280,14 +279,6 @@ pub(crate) async fn list(ask: Ask) -> Result<Answer, Problem> {
     Ok(Answer::json(&shown))
 }
 
-async fn view(group: &str, cores: &Cores) -> Result<GroupView, Problem> {
-    let group = group.to_owned();
-    match cores.ask(GroupCommand::Describe { group }).await? {
-        Reply::Group(GroupReply::Described(view)) => Ok(view?),
-        _ => Err(Ask::no_answer()),
-    }
-}
-
 /// `GET /v1/groups/{group}`.
 ///
 /// # Errors
@@ -422,7 +413,7 @@ pub(crate) async fn forget_topic(ask: Ask) -> Result<Answer, Problem> {
     if is_dry_run(&ask.query)? {
         return Ok(plan(&[step]));
     }
-    moving::forget(&group, &*ask.visitor.cores()?, &before).await?;
+    offsets::forget(&group, &*ask.visitor.cores()?, &before).await?;
     let what = format!("group {group} forgot topic {topic}");
     let change = ask
         .desk

@@ -139,12 +139,3 @@ impl History {
         }
     }
 }
-
-/// A count as a number to calculate with.
-#[expect(
-    clippy::cast_precision_loss,
-    reason = "what it is for is read by people, to three digits"
-)]
-pub(crate) const fn real(count: u64) -> f64 {
-    count as f64
-}

@@ -31,7 +31,7 @@ use crate::body::{self, Room};
 use crate::desk::Desk;
 use crate::metrics::{self, Form};
 use crate::query::{self, Query};
-use crate::{clock, console, guard, health, process, records, socket};
+use crate::{clock, console, guard, health, process, records};
 use table::{Handler, ROUTES, Route};
 
 /// How long a scrape waits for a survey. A stalled core must show up in the metrics, not block
@@ -41,8 +41,15 @@ const SURVEY_TIME_MAX: Duration = Duration::from_secs(1);
 /// Records may come without end there.
 const RECORDS: &str = "/v1/topics/{}/records";
 
+/// Upgrades a request to a WebSocket. It is passed in because sockets call the routes.
+type OpenSocket = fn(Rc<Visitor>, Request<Incoming>) -> Result<Response<Sent>, Problem>;
+
 /// Answers one request.
-pub(crate) async fn answer(peer: &Peer, request: Request<Incoming>) -> Response<Sent> {
+pub(crate) async fn answer(
+    peer: &Peer,
+    request: Request<Incoming>,
+    open_socket: OpenSocket,
+) -> Response<Sent> {
     let name = peer.desk.name_request();
     let path = request.uri().path().to_owned();
     // A browser would answer a Basic challenge with a dialog of its own, and then keep the password beyond a logout.
@@ -50,7 +57,7 @@ pub(crate) async fn answer(peer: &Peer, request: Request<Incoming>) -> Response<
         true => r#"Bearer realm="RapidMQ""#,
         false => r#"Basic realm="RapidMQ", charset="UTF-8", Bearer realm="RapidMQ""#,
     };
-    Box::pin(admit(peer, request))
+    Box::pin(admit(peer, request, open_socket))
         .await
         .unwrap_or_else(|problem| {
             tracing::debug!(
@@ -74,7 +81,11 @@ pub(crate) async fn answer(peer: &Peer, request: Request<Incoming>) -> Response<
         })
 }
 
-async fn admit(peer: &Peer, request: Request<Incoming>) -> Result<Response<Sent>, Problem> {
+async fn admit(
+    peer: &Peer,
+    request: Request<Incoming>,
+    open_socket: OpenSocket,
+) -> Result<Response<Sent>, Problem> {
     let desk = &peer.desk;
     // Under TLS the browser has compared the name with the certificate, so no foreign name can be rebound to this port.
     let is_certified = peer.is_encrypted() && desk.access.policy.is_enforced;
@@ -94,8 +105,8 @@ async fn admit(peer: &Peer, request: Request<Incoming>) -> Result<Response<Sent>
     if visitor.has_session() {
         guard::check_cookie(&request)?;
     }
-    if socket::is_wanted(&request) {
-        return socket::open(visitor, request);
+    if request.uri().path() == "/v1/socket" && request.method() == Method::GET {
+        return open_socket(visitor, request);
     }
     let scheme = peer.scheme(request.headers());
     Ok(serve(&visitor, scheme, found?, request)

@@ -42,7 +42,7 @@ use crate::access::Visitor;
 use crate::answer::{Sent, problem_json};
 use crate::desk::Desk;
 use crate::either::{Either, either};
-use crate::groups::moving::{self, Committed};
+use crate::offsets::{self, Committed};
 use crate::query::encode;
 use crate::state::Phase;
 use crate::{records, routes, topics, untaken};
@@ -105,11 +105,6 @@ struct Produce {
 /// For the fuzzer: a message is a question or is refused.
 pub(crate) fn check(message: &[u8]) {
     drop(serde_json::from_slice::<Question>(message));
-}
-
-/// Whether this request asks for a WebSocket.
-pub(crate) fn is_wanted<B>(request: &Request<B>) -> bool {
-    request.uri().path() == "/v1/socket" && request.method() == Method::GET
 }
 
 /// Turns the connection into a socket.
@@ -412,7 +407,7 @@ impl Talk {
         });
         let places: Vec<_> = places.collect();
         let count = places.len();
-        moving::commit(&commit.group, &*self.visitor.cores()?, places).await?;
+        offsets::commit(&commit.group, &*self.visitor.cores()?, places).await?;
         Ok(json!({ "committed": count }).to_string())
     }
 

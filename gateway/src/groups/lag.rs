@@ -23,7 +23,7 @@ use tokio::task::JoinSet;
 use crate::clock;
 use crate::cores::Cores;
 use crate::desk::Desk;
-use crate::history::real;
+use crate::float::real;
 
 /// Cached timestamps.
 const TIMES_MAX: usize = 4 * PLACES_MAX;

@@ -7,23 +7,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::Problem;
 use api::access::{Operation, Resource};
-use api::group::{Commit, GroupView, MemberKey, OffsetToCommit};
 use api::metadata::TopicKey;
-use api::problem::{BAD_BODY, CONTRADICTION, GROUP_HAS_MEMBERS, OUT_OF_RANGE, UNKNOWN_GROUP};
-use api::{GroupCommand, GroupReply, Problem, Reply};
+use api::problem::{BAD_BODY, CONTRADICTION, OUT_OF_RANGE, UNKNOWN_GROUP};
 use model::ids::PartitionId;
 use model::offset::{Offset, Position};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::view;
 use crate::answer::{self, Answer};
 use crate::ask::Ask;
 use crate::body::Whole;
 use crate::changes::Undo;
-use crate::clock;
 use crate::cores::Cores;
+use crate::offsets::{Committed, commit, view, without_members};
 use crate::places;
 use crate::topics::{self, is_dry_run};
 
@@ -108,75 +106,6 @@ pub(crate) async fn move_offsets(ask: Ask) -> Result<Answer, Problem> {
         .changes
         .note(&ask.visitor, what, Undo::Offsets { group, before });
     Ok(Answer::json(&json!({ "plan": steps, "change": change })))
-}
-
-/// Requires an empty group: a member's next commit would overwrite the reset.
-fn without_members(view: &GroupView) -> Result<(), Problem> {
-    if view.members.is_empty() {
-        return Ok(());
-    }
-    let hosts = view
-        .members
-        .iter()
-        .map(|member| member.client_host.as_str());
-    let hosts: Vec<_> = hosts.collect();
-    let detail = format!("{} members at {}", hosts.len(), hosts.join(", "));
-    Err(Problem::new(GROUP_HAS_MEMBERS, detail))
-}
-
-/// A group's offset in a partition; `None` without a commit.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Committed {
-    pub(crate) topic: String,
-    pub(crate) partition: PartitionId,
-    pub(crate) offset: Option<i64>,
-}
-
-/// Restores a group's previous offsets.
-///
-/// # Errors
-/// It has members by now, or the broker refuses it.
-pub(crate) async fn restore(
-    cores: &Cores,
-    group: &str,
-    before: Vec<Committed>,
-) -> Result<(), Problem> {
-    without_members(&view(group, cores).await?)?;
-    let (known, new): (Vec<_>, Vec<_>) = before.into_iter().partition(|one| one.offset.is_some());
-    if !known.is_empty() {
-        commit(group, cores, known).await?;
-    }
-    if !new.is_empty() {
-        forget(group, cores, &new).await?;
-    }
-    Ok(())
-}
-
-/// Takes places away from a group.
-///
-/// # Errors
-/// The group reads there now.
-pub(super) async fn forget(
-    group: &str,
-    cores: &Cores,
-    places: &[Committed],
-) -> Result<(), Problem> {
-    let partitions = places
-        .iter()
-        .map(|one| (TopicKey::Name(one.topic.clone()), one.partition));
-    let command = GroupCommand::DeleteOffsets {
-        group: group.to_owned(),
-        partitions: partitions.collect(),
-    };
-    match cores.ask(command).await? {
-        Reply::Group(GroupReply::OffsetsDeleted(results)) => {
-            for (.., result) in results? {
-                result?;
-            }
-            Ok(())
-        }
-        _ => Err(Ask::no_answer()),
-    }
 }
 
 async fn targets(
@@ -270,41 +199,4 @@ fn partition_named(place: &str) -> Result<(String, PartitionId), Problem> {
         let detail = format!("`{place}` is no partition; write it as `orders/0`");
         Problem::new(BAD_BODY, detail)
     })
-}
-
-/// Commits places for a group without members.
-///
-/// # Errors
-/// It has members, or a position does not exist.
-pub(crate) async fn commit(
-    group: &str,
-    cores: &Cores,
-    places: Vec<Committed>,
-) -> Result<(), Problem> {
-    let now = clock::wall_ms();
-    let offsets = places.into_iter().map(|place| OffsetToCommit {
-        topic: TopicKey::Name(place.topic),
-        partition: place.partition,
-        position: api::group::Position::at(Offset::new(place.offset.map_or(0, i64::unsigned_abs))),
-        metadata: format!("over HTTP, {now}"),
-    });
-    let command = GroupCommand::Commit(Commit {
-        key: MemberKey {
-            group: group.to_owned(),
-            generation: None,
-            member: String::new(),
-            instance: None,
-        },
-        offsets: offsets.collect(),
-        transaction: None,
-    });
-    match cores.ask(command).await? {
-        Reply::Group(GroupReply::OffsetsCommitted(results)) => {
-            for (.., result) in results {
-                result?;
-            }
-            Ok(())
-        }
-        _ => Err(Ask::no_answer()),
-    }
 }

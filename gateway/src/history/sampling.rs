@@ -14,8 +14,9 @@ use model::meter::{Counter, Summary, Value};
 use tokio::task::spawn_local;
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::{Fold, History, real};
+use super::{Fold, History};
 use crate::desk::Desk;
+use crate::float::real;
 use crate::tables::Tables;
 use crate::{clock, groups, process, traces};
 

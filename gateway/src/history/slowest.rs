@@ -14,7 +14,7 @@ use model::meter::{Durations, Span, Value};
 use model::time::words::date_text;
 use serde_json::{Value as Json, json};
 
-use super::real;
+use crate::float::real;
 
 /// Requests of one second.
 const PER_SECOND: usize = 10;
