@@ -28,6 +28,7 @@ use storage::{StallLimits, Store, StoreConfig};
 mod advertise;
 mod audit_key;
 pub(crate) mod certificates;
+pub(crate) mod cloud;
 pub(crate) mod directory;
 mod fatal;
 mod first_user;
@@ -41,10 +42,11 @@ pub(crate) mod recovery;
 mod share;
 mod signals;
 
-pub(crate) use self::first_user::{NAME as FIRST_USER, password_file};
+pub(crate) use self::first_user::{GivenPassword, NAME as FIRST_USER, password_file};
 pub(crate) use self::gateway::{HttpConfig, IfTaken, lack as http_lack};
+use crate::config::discovery::Discovery;
 use crate::secrets;
-pub(crate) use advertise::{Advertised, outer_address};
+pub(crate) use advertise::{Advertised, Advertiser, outer_address};
 use certificates::Files;
 use certificates::reload::{Reloader, Reloads};
 use directory::Directory;
@@ -53,6 +55,7 @@ use listeners::{Bound, Listener};
 use notify::Supervisor;
 pub(crate) use ready::ReadyError;
 use ready::ReadyFile;
+pub(crate) use share::memory;
 use signals::StopSignals;
 
 /// How long the data cores may take for an orderly stop; the whole stays below ten seconds.
@@ -65,6 +68,8 @@ pub(crate) struct ServeConfig {
     pub(crate) data_dir: PathBuf,
     /// The Kafka listeners; at least one. The metadata holds the address of the first.
     pub(crate) listeners: Vec<Listener>,
+    /// How to find the address of a listener for which none is configured.
+    pub(crate) discovery: Discovery,
     /// TLS of the listeners that speak it.
     pub(crate) tls: Option<Arc<tls::Acceptor>>,
     /// The files that `tls` was made from, and their digest at that time.
@@ -73,6 +78,8 @@ pub(crate) struct ServeConfig {
     pub(crate) reloads: Reloads,
     /// Whether some listener has SASL.
     pub(crate) login: bool,
+    /// The password of the first user; a generated one if `None`.
+    pub(crate) admin_password: Option<Arc<GivenPassword>>,
     /// Health, metrics and state over HTTP; none if `None`.
     pub(crate) http: Option<HttpConfig>,
     /// File with the key that signs the audit log; one in the data directory if `None`.
@@ -120,6 +127,8 @@ impl Default for ServeConfig {
             reloads: Reloads::default(),
             tls: None,
             login: false,
+            admin_password: None,
+            discovery: Discovery::default(),
             http: None,
             audit_key: None,
             mechanisms: Mechanism::ALL.to_vec(),
@@ -160,6 +169,9 @@ pub(crate) enum BootError {
     /// The listener cannot be had.
     #[error(transparent)]
     Listen(#[from] ListenError),
+    /// The address to advertise was not found.
+    #[error(transparent)]
+    Cloud(#[from] cloud::CloudError),
     /// The gateway's port is in use.
     #[error("HTTP: {0}")]
     Http(#[source] ListenError),
@@ -332,7 +344,7 @@ fn start(
         seed: identity::random_seed().map_err(system("random seed"))?,
         snapshot_entries: raft_host::limits::SNAPSHOT_ENTRIES,
         stall_fence: config.stall_fence,
-        first_user: config.login.then(|| first_user::maker(&config.data_dir)),
+        first_user: config.login.then(|| first_user::maker(config)),
         on_image: on_image(config, Arc::clone(&state)),
         on_fatal: Arc::new(end_process),
     })?;
@@ -473,7 +485,7 @@ struct Share {
 
 impl Share {
     fn of(config: &ServeConfig, cores: u16) -> Self {
-        let tail_bytes = || share::tail_bytes(share::memory(), cores);
+        let tail_bytes = || share::tail_bytes(memory(), cores);
         Self {
             tail_bytes: config.write_buffer_bytes_max.unwrap_or_else(tail_bytes),
             open_files: share::open_files(Limit::of_open_files(cores).allowed, cores),

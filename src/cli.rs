@@ -21,6 +21,7 @@ pub(crate) mod explore;
 pub(crate) mod format;
 pub(crate) mod group;
 pub(crate) mod http;
+mod init;
 pub(crate) mod manual;
 pub(crate) mod offsets;
 pub(crate) mod output;
@@ -71,6 +72,8 @@ enum Verb {
     Dev(serve::Dev),
     /// Start a broker.
     Serve(serve::Serve),
+    /// Look at this machine, ask a few questions and write a configuration file.
+    Init(init::Init),
     /// Create, list, describe, alter and delete topics.
     #[command(subcommand)]
     Topic(topic::Verb),
@@ -171,6 +174,7 @@ fn carry_out(cli: &Cli) -> Result<(), Failure> {
     match &cli.verb {
         Verb::Dev(args) => serve::dev(args),
         Verb::Serve(args) => serve::serve(args),
+        Verb::Init(args) => init::run(args),
         Verb::Topic(verb) => topic::run(verb),
         Verb::Produce(args) => produce::run(args),
         Verb::Consume(args) => consume::run(args),

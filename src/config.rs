@@ -6,9 +6,11 @@
 //! Invariants: every key has a type, a default and a sentence; `docs/configuration.md` is made from the table.
 //! Source: docs/design/interface.md#conventions, docs/design/interface.md#conventions.
 
+pub(crate) mod discovery;
 mod endpoint;
 mod environment;
 mod keys;
+mod spelling;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -18,13 +20,15 @@ use std::ffi::OsString;
 use std::path::Path;
 
 pub(crate) use endpoint::Endpoint;
-pub(crate) use keys::{KEYS, markdown};
+pub(crate) use keys::{KEYS, find as find_key, markdown};
+pub(crate) use spelling::{nearest_switch, nearest_word};
 pub(crate) use value::{is_off, number};
 
 use api::operator::Setting;
 
 use crate::failure::{Failure, Kind};
 use environment::Owner;
+use value::ValueKind;
 
 /// Where a value came from, weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,18 +91,47 @@ impl Settings {
     /// It is not TOML, or has an unknown key or a bad value.
     pub(crate) fn read_text(&mut self, text: &str, shown: &str) -> Result<(), Failure> {
         let table = text.parse::<toml::Table>().map_err(|error| {
-            Failure::new(Kind::Usage, format!("{shown} is not valid TOML")).why(error.to_string())
+            Failure::new(Kind::Usage, format!("{shown} is not valid TOML")).why(error.to_string().trim_end())
+.fix("write each key once, as key = \"value\"; sizes, durations and addresses need the quotes")
         })?;
         for (name, value) in value::flatten(&table) {
-            // In TOML `login` cannot be a switch and a table at once.
-            let name = if name == "login.enabled" {
-                "login"
-            } else {
-                &name
-            };
-            self.set(name, value, Origin::File)?;
+            self.set_from_file(&name, value)
+                .map_err(|failure| failure.within(shown))?;
         }
         Ok(())
+    }
+
+    /// The valid keys of a file that may have mistakes.
+    pub(crate) fn salvage(text: &str) -> Self {
+        let mut settings = Self::defaults();
+        // Before the first table every line stands alone, so a syntax error elsewhere does not hide data-dir.
+        let lines = text
+            .lines()
+            .take_while(|line| !line.trim_start().starts_with('['));
+        for table in lines.chain([text]).filter_map(|part| part.parse().ok()) {
+            for (name, value) in value::flatten(&table) {
+                drop(settings.set_from_file(&name, value));
+            }
+        }
+        settings
+    }
+
+    fn set_from_file(&mut self, name: &str, value: &toml::Value) -> Result<(), Failure> {
+        let Some(items) = value.as_array() else {
+            return self.set(name, value::text_of(value), Origin::File);
+        };
+        let separator = if keys::find(name)?.name == "super-users" {
+            ";"
+        } else {
+            ","
+        };
+        let items: Vec<_> = items.iter().map(value::text_of).collect();
+        Err(Failure::new(Kind::Usage, format!("{name} is an array"))
+            .why("a list is written as one string")
+            .fix(format!(
+                "did you mean \"{}\"?",
+                value::without_credentials(&items.join(separator))
+            )))
     }
 
     /// Adds `RAPIDMQ_...` variables: `RAPIDMQ_DATA_DIR` is `data-dir`, `RAPIDMQ_TOPIC__NUM_PARTITIONS` is
@@ -113,6 +146,7 @@ impl Settings {
         let mut of_services = Vec::new();
         for (variable, value) in variables {
             let shown = variable.to_string_lossy();
+            let within = |failure: Failure| failure.within(&shown);
             match environment::owner(&variable, &value) {
                 Owner::Else => {}
                 Owner::Key(key) => {
@@ -120,9 +154,9 @@ impl Settings {
                         Failure::new(Kind::Usage, format!("{shown} is not UTF-8"))
                             .fix("values of keys are text")
                     })?;
-                    self.set(key.name, value, Origin::Environment)?;
+                    self.set(key.name, value, Origin::Environment).map_err(within)?;
                 }
-                Owner::Listener(name) => self.set(&name, value.to_string_lossy().into_owned(), Origin::Environment)?,
+                Owner::Listener(name) => self.set(&name, value.to_string_lossy().into_owned(), Origin::Environment).map_err(within)?,
                 Owner::Service => of_services.push(shown.into_owned()),
                 Owner::Misspelt(key) => {
                     let meant = environment::variable_of(key);
@@ -150,6 +184,21 @@ impl Settings {
         &self.remarks
     }
 
+    /// Sets one key from the `KEY=VALUE` of `--set`.
+    ///
+    /// # Errors
+    /// As [`Self::set`], or the value is missing.
+    pub(crate) fn set_pair(&mut self, pair: &str) -> Result<(), Failure> {
+        if let Some((name, value)) = pair.split_once('=') {
+            return self.set(name, value.to_owned(), Origin::Flag);
+        }
+        keys::find(pair)?;
+        Err(
+            Failure::new(Kind::Usage, format!("--set {pair} has no value"))
+                .fix(format!("write --set {pair}=VALUE")),
+        )
+    }
+
     /// Sets one key.
     ///
     /// # Errors
@@ -169,13 +218,27 @@ impl Settings {
                 "" => key.kind.example(),
                 default => default,
             };
-            Failure::new(Kind::Usage, format!("`{value}` is no value for {name}"))
-                .why(why)
-                .fix(format!("for example {name} = {example}"))
+            Failure::new(
+                Kind::Usage,
+                format!("`{value}` is not a valid value for {name}"),
+            )
+            .why(why)
+            .fix(match key.kind.nearest(&value, example) {
+                Some(meant) => format!("did you mean `{meant}`?"),
+                None => format!("for example {name} = {example}"),
+            })
         })?;
         let name = keys::of_listener(name).map_or(key.name, |_| name);
         self.values.insert(name.to_owned(), (value, origin));
         Ok(())
+    }
+
+    /// The keys that were set, by name.
+    pub(crate) fn chosen(&self) -> impl Iterator<Item = &str> {
+        self.values
+            .keys()
+            .map(String::as_str)
+            .filter(|name| self.origin(name) != Origin::Default)
     }
 
     /// The listeners that some key `listener.NAME.*` was set for.
@@ -251,7 +314,16 @@ impl Settings {
         let named = KEYS.iter().filter_map(|key| {
             let (value, origin) = self.values.get(key.name)?;
             let kafka = key.kafka?;
-            (*origin != Origin::Default).then(|| (kafka.to_owned(), value.clone()))
+            // Kafka's tools expect a bare number in the unit of the name.
+            let value = match key.kind {
+                ValueKind::Duration(..) if kafka.ends_with(".minutes") => {
+                    (number(value)? / 60_000).to_string()
+                }
+                ValueKind::Duration(..) => number(value)?.to_string(),
+                ValueKind::Word(_) if value.is_empty() => return None,
+                _ => value.clone(),
+            };
+            (*origin != Origin::Default).then(|| (kafka.to_owned(), value))
         });
         named.collect()
     }

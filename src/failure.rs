@@ -61,6 +61,12 @@ impl Failure {
         self
     }
 
+    /// Names the file or variable that holds the mistake.
+    pub(crate) fn within(mut self, place: &str) -> Self {
+        self.what = format!("{place}: {}", self.what);
+        self
+    }
+
     /// The class of this failure.
     pub(crate) fn kind(&self) -> Kind {
         self.kind

@@ -6,9 +6,9 @@
 //! afterwards.
 //! Source: docs/design/interface.md#conventions.
 
-use crate::config::{KEYS, Origin, Settings};
+use crate::config::{KEYS, Origin, Settings, discovery};
 
-/// Parses the text as a file, then its lines as variables of the environment.
+/// Parses the text as a file, then its lines as variables of the environment, and reads it as each source of an address.
 ///
 /// # Panics
 /// If an invariant of the parser is violated.
@@ -16,6 +16,10 @@ pub fn run(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else {
         return;
     };
+    let found = discovery::plain_address(text).or(discovery::frontend_address(text));
+    assert!(found.is_none_or(|ip| !ip.is_unspecified() && !ip.is_loopback()));
+    assert!(discovery::pod_name(text, [10, 0, 0, 7].into()).is_none_or(str::is_ascii));
+    every_key_reads(&Settings::salvage(text));
     let mut settings = Settings::defaults();
     match settings.read_text(text, "fuzz.toml") {
         Ok(()) => every_key_reads(&settings),

@@ -1,14 +1,16 @@
 //! The address that clients are told to connect to.
 //!
-//! Owns: detecting an address when the listener is bound to all interfaces.
-//! Never: sends anything, or resolves a name.
+//! Owns: detecting an address when none is configured.
+//! Never: resolves a name; asks a cloud for a listener that is configured or on loopback.
 //! Invariants: a detected address is logged with the reason.
 //! Source: Kafka refuses to advertise 0.0.0.0 (`advertised.listeners`) and takes port 0 for the listener's port.
 
 use std::fs::read_to_string;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
+use super::cloud::{self, CloudError};
 use crate::config::Endpoint;
+use crate::config::discovery::{Discovery, Source, pod_name};
 
 /// Addresses of no real machine (RFC 5737, RFC 3849): they are reached through the default route.
 const ANYWHERE: [IpAddr; 2] = [
@@ -24,7 +26,7 @@ pub(crate) struct Advertised {
     /// Port.
     pub(crate) port: u16,
     /// Why this one, as the end of a sentence.
-    pub(crate) why: &'static str,
+    pub(crate) why: String,
 }
 
 impl std::fmt::Display for Advertised {
@@ -36,14 +38,71 @@ impl std::fmt::Display for Advertised {
     }
 }
 
-/// Host and port for the metadata, from the configured address, if any, and the address that is
-/// bound.
-pub(super) fn advertised(configured: Option<&Endpoint>, bound: SocketAddr) -> Advertised {
-    let Some(endpoint) = configured else {
-        let (host, why) = host_of(bound);
-        let port = bound.port();
-        return Advertised { host, port, why };
-    };
+/// Finds the addresses of all listeners, and asks the cloud at most once.
+pub(crate) struct Advertiser {
+    discovery: Discovery,
+    from_cloud: Option<(IpAddr, String)>,
+}
+
+impl Advertiser {
+    pub(crate) fn new(discovery: Discovery) -> Self {
+        Self {
+            discovery,
+            from_cloud: None,
+        }
+    }
+
+    /// Host and port for the clients of the listener at `bound`.
+    ///
+    /// # Errors
+    /// The settings ask a cloud, and it gives no address.
+    pub(crate) fn find(
+        &mut self,
+        configured: Option<&Endpoint>,
+        bound: SocketAddr,
+    ) -> Result<Advertised, CloudError> {
+        if let Some(endpoint) = configured {
+            return Ok(as_configured(endpoint, bound));
+        }
+        let (ip, port) = (bound.ip().to_canonical(), bound.port());
+        if !ip.is_loopback() && self.from_cloud.is_none() {
+            self.from_cloud = cloud::address(self.discovery)?;
+        }
+        let (host, why) = match self.from_cloud.as_ref().filter(|_| !ip.is_loopback()) {
+            Some((found, why)) => (found.to_string(), why.clone()),
+            None if ip.is_unspecified() => self.find_locally(bound.ip()),
+            None => {
+                let why = "it is the address of the listener".to_owned();
+                return Ok(Advertised {
+                    host: ip.to_string(),
+                    port,
+                    why,
+                });
+            }
+        };
+        tracing::info!(
+            advertised = host,
+            why,
+            "the listener is open to other machines; clients are told this address, and kafka-advertise sets another"
+        );
+        Ok(Advertised { host, port, why })
+    }
+
+    fn find_locally(&self, bound: IpAddr) -> (String, String) {
+        let (own, why) = find(bound, &routes(), source_towards);
+        let hosts = read_to_string("/etc/hosts").unwrap_or_default();
+        // A pod gets a new address whenever it is replaced, but keeps its name.
+        match pod_name(&hosts, own).filter(|_| self.discovery.source == Source::Auto) {
+            Some(name) => (
+                name.to_owned(),
+                "it is this pod's DNS name in Kubernetes".to_owned(),
+            ),
+            None => (own.to_string(), why.to_owned()),
+        }
+    }
+}
+
+fn as_configured(endpoint: &Endpoint, bound: SocketAddr) -> Advertised {
     if endpoint.is_local() && !bound.ip().to_canonical().is_loopback() {
         tracing::warn!(
             advertised = endpoint.host,
@@ -55,7 +114,7 @@ pub(super) fn advertised(configured: Option<&Endpoint>, bound: SocketAddr) -> Ad
     Advertised {
         host: endpoint.host.clone(),
         port: port.unwrap_or(bound.port()),
-        why: "it was configured",
+        why: "it was configured".to_owned(),
     }
 }
 
@@ -67,20 +126,6 @@ pub(crate) fn outer_address() -> Option<IpAddr> {
 
 fn routes() -> String {
     read_to_string("/proc/net/route").unwrap_or_default()
-}
-
-fn host_of(bound: SocketAddr) -> (String, &'static str) {
-    let ip = bound.ip().to_canonical();
-    if !ip.is_unspecified() {
-        return (ip.to_string(), "it is the address of the listener");
-    }
-    let (found, why) = find(bound.ip(), &routes(), source_towards);
-    tracing::info!(
-        advertised = %found,
-        why,
-        "the listener is open on every interface; clients are told this address, kafka-advertise sets another"
-    );
-    (found.to_string(), why)
 }
 
 /// The best guess at this machine's external address, and the reason for it.

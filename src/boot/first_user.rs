@@ -1,7 +1,7 @@
 //! The first user of a broker that wants logins.
 //!
 //! Owns: that user's password, in a file that only the owner of the data can read.
-//! Never: changes the password of an existing user, unless the operator asks for a reset.
+//! Never: changes the password of an existing user, unless the operator asks for a reset or gives the password in a file.
 //! Invariants: the file is on the disk before the user is, and goes when its password no longer logs in.
 //! Source: docs/design/security.md#authentication.
 
@@ -14,9 +14,11 @@ use std::net::Ipv4Addr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use api::Secret;
 use api::audit::{AuditEvent, AuditResult};
+use api::login::CredentialChange;
 use arc_swap::ArcSwapOption;
 use broker::metadata::{Image, User};
 use control::FirstUserFn;
@@ -31,15 +33,53 @@ const FILE: &str = "admin-password";
 /// An operator who lost the password makes this file. Unlike a flag it acts once, and only for those who may write the data.
 const RESET: &str = "reset-admin";
 
+/// The password of `login.admin-password-file`.
+#[derive(Debug)]
+pub(crate) struct GivenPassword {
+    password: Secret,
+    /// This start changed the stored credentials, which the audit log must show.
+    was_applied: AtomicBool,
+}
+
+impl GivenPassword {
+    pub(crate) fn new(password: String) -> Self {
+        Self {
+            password: Secret::new(password),
+            was_applied: AtomicBool::new(false),
+        }
+    }
+
+    /// A volume outlives its secret, so the file counts at every start and not only at the first.
+    fn plan_changes(&self, image: &Image, folder: &Path) -> io::Result<Vec<CredentialChange>> {
+        let password = self.password.expose();
+        let is_current = image.user(NAME).is_some_and(|user| {
+            user.verifiers()
+                .all(|(hash, verifier)| verifier.accepts(hash, password))
+        });
+        if is_current && !folder.join(RESET).try_exists()? {
+            return Ok(Vec::new());
+        }
+        self.was_applied.store(true, Ordering::Release);
+        tracing::info!(
+            user = NAME,
+            "the password was set from login.admin-password-file"
+        );
+        secrets::credentials(NAME, &String::from_utf8_lossy(password))
+    }
+}
+
 /// The path of the password file in this data directory.
 pub(crate) fn password_file(data_dir: &Path) -> PathBuf {
     let folder = std::path::absolute(data_dir);
     folder.unwrap_or_else(|_| data_dir.to_owned()).join(FILE)
 }
 
-/// Creates the user when the metadata have no user, or when the operator asks for a reset.
-pub(super) fn maker(data_dir: &Path) -> FirstUserFn {
-    let folder = data_dir.to_owned();
+/// Creates the user when the metadata have no user, or when the operator asks for a reset or gives another password.
+pub(super) fn maker(config: &ServeConfig) -> FirstUserFn {
+    let folder = config.data_dir.clone();
+    if let Some(given) = config.admin_password.clone() {
+        return Arc::new(move |image| given.plan_changes(image, &folder));
+    }
     Arc::new(move |image| {
         let file = password_file(&folder);
         let what = if folder.join(RESET).try_exists()? {
@@ -61,14 +101,19 @@ pub(super) fn maker(data_dir: &Path) -> FirstUserFn {
 /// # Errors
 /// It cannot be removed, so every start would change the password.
 pub(super) fn finish_reset(config: &ServeConfig, audit: impl Fn(AuditEvent)) -> io::Result<()> {
-    if config.login && remove(&config.data_dir, RESET)? {
+    let was_asked = config.login && remove(&config.data_dir, RESET)?;
+    let given = config.admin_password.as_ref();
+    if was_asked || given.is_some_and(|given| given.was_applied.load(Ordering::Acquire)) {
         audit(AuditEvent {
             principal: String::new(),
             address: Ipv4Addr::LOCALHOST.into(),
             action: "RESET_ADMIN",
             resource: format!("user:{NAME}"),
             result: AuditResult::Allowed,
-            rule: format!("the file {RESET} was in the data directory"),
+            rule: match was_asked {
+                true => format!("the file {RESET} was in the data directory"),
+                false => "login.admin-password-file held a new password".to_owned(),
+            },
         });
     }
     Ok(())

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use api::audit::{AuditEvent, AuditResult};
 use api::login::Mechanism;
 use kafka::KafkaConfig;
-use shards::{Door, ListenError, Listeners};
+use shards::{Door, Listeners};
 use tls::Profile;
 
-use super::ServeConfig;
-use super::advertise::{Advertised, advertised};
+use super::advertise::{Advertised, Advertiser};
+use super::{BootError, ServeConfig};
 use crate::config::Endpoint;
 
 /// How the clients of a listener authenticate.
@@ -120,11 +120,12 @@ pub(super) fn bind(
     config: &ServeConfig,
     kafka: &KafkaConfig,
     cores: u16,
-) -> Result<Ports, ListenError> {
+) -> Result<Ports, BootError> {
+    let mut advertiser = Advertiser::new(config.discovery);
     let each = config.listeners.iter().cloned().map(|mut listener| {
         let sockets = Listeners::bind(listener.address, usize::from(cores))?;
         listener.address = sockets.address();
-        let advertised = advertised(listener.advertise.as_ref(), listener.address);
+        let advertised = advertiser.find(listener.advertise.as_ref(), listener.address)?;
         let kafka = KafkaConfig {
             advertised: Some((advertised.host.clone(), advertised.port)),
             ..kafka.clone()

@@ -33,7 +33,7 @@ pub(super) fn open_files(limit: u64, cores: u16) -> usize {
 }
 
 /// Bytes this process may use: the machine's memory or a lower cgroup limit.
-pub(super) fn memory() -> Option<u64> {
+pub(crate) fn memory() -> Option<u64> {
     let read = |path: &Path| read_to_string(path).ok();
     let machine = total(&read(Path::new("/proc/meminfo"))?)?;
     let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();

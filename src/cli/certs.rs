@@ -19,11 +19,11 @@ use crate::boot::certificates::reload::{self, Answer};
 use crate::boot::outer_address;
 
 /// The certificate authority.
-const AUTHORITY: &str = "authority.pem";
+pub(super) const AUTHORITY: &str = "authority.pem";
 /// Certificate and key of the broker.
 pub(super) const BROKER: &str = "broker.pem";
 /// Certificate and key of a client.
-const CLIENT: &str = "client.pem";
+pub(super) const CLIENT: &str = "client.pem";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
@@ -52,6 +52,9 @@ pub(crate) struct Dev {
     /// Name or address by which clients reach the broker, besides localhost and this machine's address; repeatable.
     #[arg(long = "host", value_name = "NAME")]
     hosts: Vec<String>,
+    /// Days until the certificates expire.
+    #[arg(long, default_value_t = DAYS, value_parser = clap::value_parser!(u16).range(1..=3650))]
+    days: u16,
 }
 
 /// Runs `certs`.
@@ -109,23 +112,28 @@ fn reload(data_dir: &Path) -> Result<(), Failure> {
     }
 }
 
-fn dev(args: &Dev) -> Result<(), Failure> {
+/// Writes certificates for this machine and `hosts`, and settings for clients.
+///
+/// # Errors
+/// A name is not valid, or a file exists or cannot be written.
+pub(super) fn generate(folder: &Path, hosts: &[String], days: u16) -> Result<(), Failure> {
     let local = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
     // A listener on every interface advertises this address.
     let outer = outer_address().map(|address| address.to_string());
-    let names = local
-        .into_iter()
-        .chain(outer)
-        .chain(args.hosts.iter().cloned());
-    let made = tls::dev::certificates(names.collect(), clock::since_epoch());
+    let names = local.into_iter().chain(outer).chain(hosts.iter().cloned());
+    let made = tls::dev::certificates_valid_for(days, names.collect(), clock::since_epoch());
     let made = made.map_err(|error| {
         Failure::new(Kind::Usage, "a name cannot stand in a certificate").why(error.to_string())
     })?;
-    fs::create_dir_all(&args.folder)?;
-    write(&args.folder, &made)?;
-    let folder = args.folder.display();
+    fs::create_dir_all(folder)?;
+    write(folder, &made)
+}
+
+fn dev(args: &Dev) -> Result<(), Failure> {
+    generate(&args.folder, &args.hosts, args.days)?;
+    let (folder, days) = (args.folder.display(), args.days);
     output::line(&format!(
-        "{folder} has certificates that are good for {DAYS} days. Next:\n\
+        "{folder} has certificates that are good for {days} days. Next:\n\
          \n  rapidmq serve --tls {folder} --login\
          \n  rapidmq topic list --authority {folder}/{AUTHORITY} --as admin --password-file rapidmq-data/admin-password\
          \n  echo \"sasl.password=$(cat rapidmq-data/admin-password)\" >> {folder}/kcat.conf\

@@ -5,7 +5,8 @@
 //! Invariants: `check` refuses what a start would refuse.
 //! Source: docs/design/interface.md#conventions.
 
-use std::path::PathBuf;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use serde_json::json;
@@ -34,7 +35,7 @@ pub(crate) enum Verb {
         #[command(flatten)]
         asked: Asked,
     },
-    /// Check a configuration file as a start would.
+    /// Check a configuration file and the RAPIDMQ_ variables as a start would.
     Check {
         /// File (TOML).
         file: PathBuf,
@@ -52,21 +53,37 @@ pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
         Verb::Reference => output::bytes(markdown().as_bytes()),
         Verb::List { output } => list(*output),
         Verb::Get { key, origin, asked } => get(asked, (key.as_deref(), *origin)),
-        Verb::Check { file } => {
-            let mut settings = Settings::defaults();
-            settings.read_file(file)?;
-            serve::check(&settings)?;
-            let set = settings
-                .shown()
-                .into_iter()
-                .filter(|key| settings.origin(&key.name) == Origin::File);
-            output::line(&format!(
-                "{} is right; keys that it sets: {}",
-                file.display(),
-                set.count()
-            ))
-        }
+        Verb::Check { file } => output::line(&check(file, std::env::vars_os())?),
     }
+}
+
+/// Checks a file together with these variables, and returns the verdict.
+///
+/// # Errors
+/// A start would refuse them.
+pub(super) fn check(
+    file: &Path,
+    variables: impl Iterator<Item = (OsString, OsString)>,
+) -> Result<String, Failure> {
+    let mut settings = Settings::defaults();
+    settings.read_file(file)?;
+    let in_file: Vec<_> = settings.chosen().map(str::to_owned).collect();
+    settings.read_environment(variables)?;
+    for remark in settings.remarks() {
+        output::remark(remark);
+    }
+    for key in in_file
+        .iter()
+        .filter(|key| settings.origin(key) != Origin::File)
+    {
+        output::remark(&format!("the environment overrides {key}"));
+    }
+    serve::check(&settings)?;
+    Ok(format!(
+        "{} is right; keys that it sets: {}",
+        file.display(),
+        in_file.len()
+    ))
 }
 
 fn list(format: Format) -> Result<(), Failure> {

@@ -12,7 +12,7 @@ mod listeners;
 mod logins;
 
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use broker::BrokerConfig;
@@ -25,6 +25,7 @@ use super::welcome::Welcome;
 use super::{certs, output};
 use crate::boot::listeners::Listener;
 use crate::boot::{self, ServeConfig, Serving};
+use crate::config::discovery::{Discovery, Source};
 use crate::config::{Endpoint, Origin, Settings};
 use crate::{logging, secrets};
 
@@ -113,11 +114,7 @@ impl BrokerFlags {
                 settings.set(name, value.clone(), Origin::Flag)?;
             }
         }
-        for text in &self.set {
-            let (name, value) = text.split_once('=').unwrap_or((text, ""));
-            settings.set(name, value.to_owned(), Origin::Flag)?;
-        }
-        Ok(())
+        self.set.iter().try_for_each(|pair| settings.set_pair(pair))
     }
 }
 
@@ -133,7 +130,7 @@ pub(crate) fn serve(args: &Serve) -> Result<(), Failure> {
     }
     settings.read_environment(std::env::vars_os())?;
     args.flags.apply(&mut settings)?;
-    run(&load(&settings)?, &settings, |_| {})
+    run_with_banner(&load(&settings)?, &settings, None)
 }
 
 /// Runs `dev`: as `serve`, with settings that suit one developer on one machine.
@@ -165,19 +162,33 @@ pub(crate) fn dev(args: &Dev) -> Result<(), Failure> {
     if let Some(dir) = &temporary {
         config.data_dir = dir.path().join("data");
     }
-    let password = config.login.then(|| boot::password_file(&config.data_dir));
+    run_with_banner(
+        &config,
+        &settings,
+        temporary.as_ref().map(tempfile::TempDir::path),
+    )
+}
+
+/// `temporary` is the directory that goes with the process, if there is one.
+fn run_with_banner(
+    config: &ServeConfig,
+    settings: &Settings,
+    temporary: Option<&Path>,
+) -> Result<(), Failure> {
+    let given = settings
+        .optional("login.admin-password-file")
+        .and_then(|file| std::path::absolute(file).ok());
+    let password = given.or_else(|| config.login.then(|| boot::password_file(&config.data_dir)));
     let welcome = Welcome {
-        data: match &temporary {
-            Some(dir) => dir.path(),
-            None => &config.data_dir,
-        },
+        data: temporary.unwrap_or(&config.data_dir),
+        acknowledges_from_memory: settings.text("topic.durability") == "memory",
         is_temporary: temporary.is_some(),
         has_https: config.tls.is_some(),
-        http_lack: boot::http_lack(&config),
+        http_lack: boot::http_lack(config),
         password: password.as_deref(),
     };
     if logging::is_on_terminal() {
-        return run(&config, &settings, |serving| {
+        return run(config, settings, |serving| {
             output::remark(&welcome.text(serving));
         });
     }
@@ -187,7 +198,7 @@ pub(crate) fn dev(args: &Dev) -> Result<(), Failure> {
             welcome.data.display()
         ));
     }
-    run(&config, &settings, |_| {})
+    run(config, settings, |_| {})
 }
 
 fn run(
@@ -242,6 +253,7 @@ fn serve_config(settings: &Settings) -> Result<ServeConfig, Failure> {
         data_dir: data_dir(settings)?,
         login: listeners.iter().any(|one| one.login.has_sasl()),
         http: http::config(settings)?,
+        discovery: discovery(settings)?,
         audit_key: settings.optional("audit.key").map(PathBuf::from),
         rack: settings.optional("rack").map(str::to_owned),
         cores: u16::try_from(settings.number("cores")).unwrap_or(u16::MAX),
@@ -279,11 +291,27 @@ fn broker_config(settings: &Settings, listeners: &[Listener]) -> BrokerConfig {
         group_initial_rebalance_delay_ms: settings.small("group.initial-rebalance-delay"),
         group_session_timeout_min_ms: settings.small("group.session-timeout-min"),
         group_session_timeout_max_ms: settings.small("group.session-timeout-max"),
-        offsets_retention_minutes: settings.small("group.offsets-retention") / 60_000,
+        offsets_retention_minutes: u32::try_from(
+            settings.number("group.offsets-retention") / 60_000,
+        )
+        .unwrap_or(u32::MAX),
         validate_compressed: settings.is_on("produce.validate-compressed"),
         static_values: settings.kafka_values(),
         ..BrokerConfig::default()
     }
+}
+
+fn discovery(settings: &Settings) -> Result<Discovery, Failure> {
+    let discovery = Discovery::of(settings);
+    if discovery.is_public && discovery.source == Source::Route {
+        return Err(Failure::new(
+            Kind::Usage,
+            "advertise.public does not work with advertise.source = route",
+        )
+        .why("only the metadata service of a cloud knows the public address")
+        .fix("name the cloud in advertise.source, or the address in kafka-advertise"));
+    }
+    Ok(discovery)
 }
 
 fn data_dir(settings: &Settings) -> Result<PathBuf, Failure> {
@@ -296,7 +324,7 @@ fn data_dir(settings: &Settings) -> Result<PathBuf, Failure> {
 }
 
 /// The listen address, and the advertised address if it differs.
-fn addresses(
+pub(super) fn addresses(
     settings: &Settings,
     [listen, advertise]: [&str; 2],
 ) -> Result<(SocketAddr, Option<Endpoint>), Failure> {
@@ -318,7 +346,7 @@ fn addresses(
     Ok((resolved, name))
 }
 
-fn endpoint(settings: &Settings, key: &str) -> Result<Endpoint, Failure> {
+pub(super) fn endpoint(settings: &Settings, key: &str) -> Result<Endpoint, Failure> {
     let text = settings.text(key);
     Endpoint::parse(text).map_err(|why| {
         Failure::new(Kind::Usage, format!("`{text}` is no value for {key}")).why(why)
@@ -326,7 +354,7 @@ fn endpoint(settings: &Settings, key: &str) -> Result<Endpoint, Failure> {
 }
 
 /// The first address of a name, IPv4 before IPv6 as in Kafka: `localhost` is 127.0.0.1.
-fn resolve(listen: &Endpoint) -> Result<SocketAddr, Failure> {
+pub(super) fn resolve(listen: &Endpoint) -> Result<SocketAddr, Failure> {
     let host = match listen.host.as_str() {
         "" => "0.0.0.0",
         host => host,

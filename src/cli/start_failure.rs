@@ -53,6 +53,7 @@ fn remedy(error: &BootError) -> Remedy {
         // These system errors are about an address, a file or a feature, not about the data
         // directory.
         BootError::Listen(refused) => listening(refused),
+        BootError::Cloud(error) => (Kind::Unavailable, error.fix()),
         BootError::Http(_) => (
             Kind::Unavailable,
             "stop the process that has this port (`ss -ltnp` names it), choose another with --http-listen HOST:PORT (port 0 \

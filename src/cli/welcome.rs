@@ -1,4 +1,4 @@
-//! The banner that `rapidmq dev` prints on a terminal.
+//! The banner that a broker prints on a terminal.
 //!
 //! Owns: the words, and the commands to copy.
 //! Never: states anything untrue: new users rely on it.
@@ -22,6 +22,8 @@ pub(super) struct Welcome<'a> {
     pub(super) data: &'a Path,
     /// Whether the data is deleted on exit.
     pub(super) is_temporary: bool,
+    /// Whether topics acknowledge from memory by default.
+    pub(super) acknowledges_from_memory: bool,
     /// Whether the HTTP port speaks TLS.
     pub(super) has_https: bool,
     /// The protection that it lacks, if other machines can reach it.
@@ -96,6 +98,9 @@ impl Welcome<'_> {
         // The broker does not ask, and so cannot know more than the file system says.
         match is_in_memory(self.data) {
             Ok(true) => "none: this directory is in memory; --data-dir DIR on a disk",
+            _ if self.acknowledges_from_memory => {
+                "memory: a crash loses the latest acknowledged records"
+            }
             Ok(false) | Err(_) => "a record is on the disk before it is acknowledged",
         }
     }
@@ -127,7 +132,7 @@ fn own_address(kafka: SocketAddr) -> SocketAddr {
 }
 
 /// The command that runs this program from any folder.
-fn program() -> String {
+pub(super) fn program() -> String {
     let called = std::env::args_os().next();
     let called = called.unwrap_or_else(|| OsString::from("rapidmq"));
     let path = match Path::new(&called).components().count() {
@@ -139,7 +144,7 @@ fn program() -> String {
 }
 
 /// Quotes `word` for a shell.
-fn quoted(word: &str) -> String {
+pub(super) fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "/._-+@%:,".contains(c);
     match word.chars().all(is_plain) {
         true => word.to_owned(),

@@ -5,6 +5,8 @@
 //! Invariants: names are unique; `docs/configuration.md` equals `markdown()` (a test compares).
 //! Source: docs/design/interface.md#conventions.
 
+use super::discovery::SOURCES;
+use super::spelling::distance;
 use super::value::ValueKind;
 use crate::failure::{Failure, Kind};
 
@@ -22,6 +24,9 @@ pub(crate) struct Key {
     /// One sentence.
     pub(crate) about: &'static str,
 }
+
+/// In TOML `login` cannot be a switch and a table at once, so the switch has a second name.
+const LOGIN_IN_TABLE: &str = "login.enabled";
 
 const GIB: u64 = 1 << 30;
 const YEAR_MS: u64 = 366 * 86_400_000;
@@ -70,6 +75,22 @@ pub(crate) const KEYS: &[Key] = &[
         Some("advertised.listeners"),
         "Address that clients are told to connect to; without it the listen address, or an address of this machine if that \
          is every interface. Without a port, or with port 0, it has the listener's.",
+    ),
+    key(
+        "advertise.source",
+        ValueKind::Word(SOURCES),
+        "auto",
+        None,
+        "Where the advertised address comes from if none is set. `route` is the address on the default route. `auto` is the \
+         same, or the pod's DNS name in Kubernetes. `aws`, `azure` and `google` ask that cloud's metadata service.",
+    ),
+    key(
+        "advertise.public",
+        ValueKind::Switch,
+        "false",
+        None,
+        "Advertise the public address that the cloud's metadata service names. With the source `auto` the firmware tells \
+         which cloud it is.",
     ),
     key(
         "listener.NAME.address",
@@ -170,6 +191,13 @@ pub(crate) const KEYS: &[Key] = &[
         "Clients of the Kafka listener must log in: with SCRAM, and where it speaks TLS with PLAIN as well. The first start makes \
          the user `admin`; its password is in the file admin-password of the data directory. In a file with a table `[login]` \
          this key is written `enabled`.",
+    ),
+    key(
+        "login.admin-password-file",
+        ValueKind::Text,
+        "",
+        None,
+        "File whose first line becomes the password of `admin` at every start, in place of a generated one.",
     ),
     key(
         "login.mechanisms",
@@ -398,6 +426,14 @@ pub(crate) const KEYS: &[Key] = &[
         "Replicas of a topic created without a factor; one broker holds one.",
     ),
     key(
+        "topic.durability",
+        ValueKind::Word(&["disk", "memory"]),
+        "disk",
+        Some("rapidmq.durability"),
+        "Where a record is when it is acknowledged, unless its topic says otherwise: `disk`, or `memory`, where a crash \
+         loses the latest records.",
+    ),
+    key(
         "topic.auto-create",
         ValueKind::Switch,
         "true",
@@ -554,6 +590,7 @@ pub(crate) fn find(name: &str) -> Result<&'static Key, Failure> {
             )
             .fix("use up to 32 lower-case letters, digits and hyphens"));
         }
+        None if name == LOGIN_IN_TABLE => "login",
         None => name,
     };
     if let Some(key) = KEYS
@@ -563,10 +600,33 @@ pub(crate) fn find(name: &str) -> Result<&'static Key, Failure> {
         return Ok(key);
     }
     let failure = Failure::new(Kind::Usage, format!("unknown configuration key `{name}`"));
-    Err(match nearest(general) {
-        Some((key, 0..=4)) => failure.fix(format!("did you mean `{}`?", key.name)),
-        Some(_) | None => failure.fix("docs/configuration.md lists every key"),
-    })
+    Err(failure.fix(suggest(&general.to_ascii_lowercase().replace('_', "-"))))
+}
+
+fn suggest(name: &str) -> String {
+    let names = KEYS
+        .iter()
+        .flat_map(|key| [Some(key.name), key.kafka])
+        .flatten();
+    let near = names
+        .chain([LOGIN_IN_TABLE])
+        .map(|known| (distance(&known.to_ascii_lowercase(), name), known))
+        .min();
+    let is_moved = |key: &&Key| {
+        name.ends_with(&format!(".{}", key.name)) || key.name.ends_with(&format!(".{name}"))
+    };
+    let begun = KEYS.iter().find(|key| key.name.starts_with(name));
+    match (near, KEYS.iter().find(is_moved), begun) {
+        (Some((0..=2, meant)), ..) | (Some((3..=4, meant)), None, None) => {
+            format!("did you mean `{meant}`?")
+        }
+        (_, Some(key), _) => format!(
+            "did you mean `{}`? In a file, a key belongs to the [table] above it",
+            key.name
+        ),
+        (_, None, Some(key)) => format!("did you mean `{}`?", key.name),
+        (_, None, None) => "`rapidmq config list` shows every key".to_owned(),
+    }
 }
 
 /// The two variable parts of `listener.NAME.FIELD`.
@@ -577,30 +637,14 @@ pub(super) fn of_listener(name: &str) -> Option<(&str, &str)> {
 /// The key whose name is nearest to `name`, and how many letters differ. One that begins like it is nearer than any other:
 /// `data` rather means `data-dir` than `rack`.
 pub(super) fn nearest(name: &str) -> Option<(&'static Key, usize)> {
-    let distances = KEYS.iter().map(|key| (key, distance(key.name, name)));
+    let distances = KEYS.iter().map(|key| match key.name {
+        "login" => (
+            key,
+            distance(key.name, name).min(distance(LOGIN_IN_TABLE, name)),
+        ),
+        known => (key, distance(known, name)),
+    });
     distances.min_by_key(|(key, distance)| (!key.name.starts_with(name), *distance))
-}
-
-/// Levenshtein distance, for suggestions.
-fn distance(left: &str, right: &str) -> usize {
-    let right: Vec<char> = right.chars().collect();
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (i, a) in left.chars().enumerate() {
-        let mut diagonal = i;
-        let mut last = i + 1;
-        for (cell, b) in row.iter_mut().skip(1).zip(&right) {
-            let next = (diagonal + usize::from(a != *b))
-                .min(last + 1)
-                .min(*cell + 1);
-            diagonal = *cell;
-            last = next;
-            *cell = next;
-        }
-        if let Some(first) = row.first_mut() {
-            *first = i + 1;
-        }
-    }
-    row.last().copied().unwrap_or(0)
 }
 
 /// The page `docs/configuration.md`.

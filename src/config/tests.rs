@@ -176,3 +176,24 @@ fn the_environment_names_listeners() {
         .unwrap();
     assert!(settings.is_on("listener.my-apps.tls"));
 }
+
+#[test]
+fn durations_are_shown_to_kafkas_tools_in_the_unit_of_the_name() {
+    let settings =
+        Settings::salvage("[group]\nsession-timeout-max = '1h'\noffsets-retention = '90d'\n");
+    let values: Vec<_> = settings
+        .kafka_values()
+        .into_iter()
+        .map(|(_, value)| value)
+        .collect();
+    assert_eq!(values, ["3600000", "129600"]);
+}
+
+#[test]
+fn the_files_name_for_the_login_switch_works_as_a_variable() {
+    let mut settings = Settings::defaults();
+    settings
+        .read_environment(variable("RAPIDMQ_LOGIN__ENABLED", b"true"))
+        .unwrap();
+    assert!(settings.is_on("login"));
+}

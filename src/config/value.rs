@@ -6,6 +6,9 @@
 //! Source: docs/design/interface.md#commands.
 
 use super::endpoint::Endpoint;
+use super::spelling::{
+    BYTES, TIME, Unit, nearest_quantity, nearest_switch, nearest_word, with_unit,
+};
 
 /// Type of a key's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,25 +53,43 @@ impl ValueKind {
             },
             Self::Word(words) if text.is_empty() || words.contains(&text) => Ok(()),
             Self::Word(words) => Err(format!("it is one of {}", words.join(", "))),
-            Self::Number(low, high) => check_range(text, (low, high), "a whole number"),
-            Self::Size(low, high) => {
-                check_range(text, (low, high), "a size such as 64MiB, in bytes")
+            Self::Number(low, high) => check_range(text, &[], (low, high), "a whole number"),
+            Self::Size(low, high) => check_range(text, BYTES, (low, high), "a size"),
+            Self::SizeOrAuto(..) if text == "auto" => Ok(()),
+            Self::SizeOrAuto(low, high) => {
+                check_range(text, BYTES, (low, high), "`auto`, or a size")
             }
-            Self::SizeOrAuto(low, high) => match text {
-                "auto" => Ok(()),
-                _ => check_range(
-                    text,
-                    (low, high),
-                    "`auto`, or a size such as 64MiB, in bytes",
-                ),
-            },
-            Self::Duration(low, high) => {
-                check_range(text, (low, high), "a duration such as 10ms or 5m, in ms")
-            }
+            Self::Duration(low, high) => check_range(text, TIME, (low, high), "a duration"),
         }
     }
 
-    /// A value to show to whoever wrote none, for a key whose default is nothing.
+    /// The valid value that `text` most likely means. `example` lends a missing host or port.
+    pub(crate) fn nearest(self, text: &str, example: &str) -> Option<String> {
+        // An environment file of Docker passes quotes on.
+        let text = text.trim().trim_matches(['"', '\'']);
+        let meant = match self {
+            _ if text.is_empty() => return None,
+            _ if self.check(text).is_ok() => text.to_owned(),
+            Self::Text => return None,
+            Self::AddressOrOff if text == "of" || nearest_switch(text) == Some("false") => {
+                "off".to_owned()
+            }
+            Self::Address | Self::AddressOrOff | Self::Advertised => {
+                nearest_address(text, example)?
+            }
+            Self::Switch => nearest_switch(text)?.to_owned(),
+            Self::Word(words) => nearest_word(text.trim_start_matches("TLSv"), words)?.to_owned(),
+            Self::Number(low, high) => nearest_quantity(text, &[], (low, high))?,
+            Self::SizeOrAuto(..) if nearest_word(text, &["auto"]).is_some() => "auto".to_owned(),
+            Self::Size(low, high) | Self::SizeOrAuto(low, high) => {
+                nearest_quantity(text, BYTES, (low, high))?
+            }
+            Self::Duration(low, high) => nearest_quantity(text, TIME, (low, high))?,
+        };
+        self.check(&meant).is_ok().then_some(meant)
+    }
+
+    /// An example for a key without a default.
     pub(crate) fn example(self) -> &'static str {
         match self {
             Self::Advertised => "broker-1.example:9092",
@@ -121,35 +142,57 @@ fn check_address(text: &str) -> Result<(), String> {
     }
 }
 
-fn check_range(text: &str, (low, high): (u64, u64), what: &str) -> Result<(), String> {
-    match number(text) {
-        Some(value) if (low..=high).contains(&value) => Ok(()),
-        _ => Err(format!("it is {what} from {low} to {high}")),
+fn nearest_address(text: &str, example: &str) -> Option<String> {
+    let (host, port) = example.rsplit_once(':')?;
+    // `SSL://` stays: without it the value would mean something else.
+    let text = text.trim_start_matches("http://").trim_end_matches('/');
+    Some(match text.parse::<u16>() {
+        Ok(port) => format!("{host}:{port}"),
+        Err(_) if check_address(text).is_ok() => text.to_owned(),
+        Err(_) => format!("{text}:{port}"),
+    })
+}
+
+fn check_range(
+    text: &str,
+    units: &[Unit],
+    (low, high): (u64, u64),
+    what: &str,
+) -> Result<(), String> {
+    if quantity(text, units).is_some_and(|value| (low..=high).contains(&value)) {
+        return Ok(());
     }
+    let range = format!(
+        "it is {what} from {} to {}",
+        with_unit(low, units),
+        with_unit(high, units)
+    );
+    let names: Vec<_> = units.iter().map(|(name, ..)| *name).collect();
+    Err(match names.is_empty() {
+        true => range,
+        false => format!("{range}; the units are {}", names.join(", ")),
+    })
 }
 
 /// A number with an optional unit: bytes (`KiB MiB GiB`) or time (`ms s m h d`, in milliseconds).
 pub(crate) fn number(text: &str) -> Option<u64> {
-    let split = text
-        .find(|c: char| !c.is_ascii_digit())
-        .unwrap_or(text.len());
-    let (digits, unit) = text.split_at(split);
+    quantity(text, BYTES).or_else(|| quantity(text, TIME))
+}
+
+fn quantity(text: &str, units: &[Unit]) -> Option<u64> {
+    let (digits, unit) = text.split_at(
+        text.find(|c: char| !c.is_ascii_digit())
+            .unwrap_or(text.len()),
+    );
     let factor = match unit {
-        "" | "ms" | "B" => 1,
-        "KiB" => 1 << 10,
-        "MiB" => 1 << 20,
-        "GiB" => 1 << 30,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return None,
+        "" => 1,
+        unit => units.iter().find(|(name, ..)| *name == unit)?.1,
     };
     digits.parse::<u64>().ok()?.checked_mul(factor)
 }
 
-/// Keys of nested tables joined by dots, values as text.
-pub(crate) fn flatten(table: &toml::Table) -> Vec<(String, String)> {
+/// Keys of nested tables joined by dots.
+pub(crate) fn flatten(table: &toml::Table) -> Vec<(String, &toml::Value)> {
     let mut out = Vec::new();
     for (name, value) in table {
         match value {
@@ -160,9 +203,15 @@ pub(crate) fn flatten(table: &toml::Table) -> Vec<(String, String)> {
                         .map(|(key, value)| (format!("{name}.{key}"), value)),
                 );
             }
-            toml::Value::String(text) => out.push((name.clone(), text.clone())),
-            other => out.push((name.clone(), other.to_string())),
+            other => out.push((name.clone(), other)),
         }
     }
     out
+}
+
+/// A value as a flag would give it.
+pub(crate) fn text_of(value: &toml::Value) -> String {
+    value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned)
 }

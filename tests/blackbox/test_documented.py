@@ -88,6 +88,8 @@ def test_a_documented_command_works_beside_a_broker(request, words):
     program, *args = brief(words) if words[1] == "bench" and len(words) > 2 else words
     program = binary() if program == "rapidmq" else program
 
+    if args == ["init"]:
+        args += ["--yes", "--dry-run"]  # test_init.py answers its questions.
     if program == "curl" and "-i" not in args:
         args += ["--fail", "--silent"]  # An example with -i shows an error.
 

@@ -2,7 +2,7 @@
 //!
 //! Owns: a small authority, a certificate of the broker and one of a client.
 //! Never: writes a file; keeps the authority's key.
-//! Invariants: they are valid for [`DAYS`] days and for the names that were given.
+//! Invariants: they are valid for the days and the names that were given.
 //! Source: docs/design/security.md#tls (`certs dev`).
 
 use std::sync::Arc;
@@ -15,8 +15,8 @@ use rcgen::{
 
 use crate::{Acceptor, Identity, Material, Options, TlsError};
 
-/// How long the certificates are valid.
-pub const DAYS: u64 = 30;
+/// How long the certificates are valid by default.
+pub const DAYS: u16 = 30;
 
 /// Everything as PEM.
 pub struct Certificates {
@@ -72,14 +72,26 @@ impl From<rcgen::Error> for TlsError {
 /// # Errors
 /// A name cannot stand in a certificate.
 pub fn certificates(names: Vec<String>, now: Duration) -> Result<Certificates, TlsError> {
-    let mut authority = named("RapidMQ development authority", Vec::new(), now)?;
+    certificates_valid_for(DAYS, names, now)
+}
+
+/// As [`certificates`], with another validity.
+///
+/// # Errors
+/// A name is not valid in a certificate.
+pub fn certificates_valid_for(
+    days: u16,
+    names: Vec<String>,
+    now: Duration,
+) -> Result<Certificates, TlsError> {
+    let mut authority = named("RapidMQ development authority", Vec::new(), now, days)?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     let key = KeyPair::generate()?;
     let own = authority.self_signed(&key)?.pem();
     let issuer = Issuer::new(authority, key);
     let signed = |name: &str, names: Vec<String>, purpose| {
-        let mut params = named(name, names, now)?;
+        let mut params = named(name, names, now, days)?;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         // Strict verifiers, such as that of Python 3.13, require it.
         params.use_authority_key_identifier_extension = true;
@@ -99,7 +111,12 @@ pub fn certificates(names: Vec<String>, now: Duration) -> Result<Certificates, T
     })
 }
 
-fn named(name: &str, names: Vec<String>, now: Duration) -> Result<CertificateParams, TlsError> {
+fn named(
+    name: &str,
+    names: Vec<String>,
+    now: Duration,
+    days: u16,
+) -> Result<CertificateParams, TlsError> {
     let mut params = CertificateParams::new(names)?;
     params.distinguished_name.push(DnType::CommonName, name);
     let day = Duration::from_secs(24 * 60 * 60);
@@ -109,6 +126,6 @@ fn named(name: &str, names: Vec<String>, now: Duration) -> Result<CertificatePar
     };
     // Clocks differ; a certificate of this minute must be good already.
     params.not_before = at(now.saturating_sub(day));
-    params.not_after = at(now + day * u32::try_from(DAYS).unwrap_or(u32::MAX));
+    params.not_after = at(now + day * u32::from(days));
     Ok(params)
 }

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use super::find;
+use super::{Advertiser, Discovery, Source, find};
 use crate::config::Endpoint;
 
 const ROUTES: &str = "Iface\tDestination\tGateway\tFlags\n\
@@ -10,7 +10,11 @@ const ROUTES: &str = "Iface\tDestination\tGateway\tFlags\n\
                       eth1\t0000A8C0\t00000000\t0001\n";
 
 fn advertised(configured: Option<&Endpoint>, bound: SocketAddr) -> (String, u16) {
-    let told = super::advertised(configured, bound);
+    let discovery = Discovery {
+        source: Source::Route,
+        is_public: false,
+    };
+    let told = Advertiser::new(discovery).find(configured, bound).unwrap();
     (told.host, told.port)
 }
 

@@ -16,9 +16,9 @@ use ureq::http::Uri;
 use ureq::tls::{PemItem, RootCerts};
 
 use crate::boot::provider::{Provider, Source};
-use crate::boot::{FIRST_USER, ServeConfig};
+use crate::boot::{FIRST_USER, GivenPassword, ServeConfig};
 use crate::cli::failure::{Failure, Kind};
-use crate::config::Settings;
+use crate::config::{Settings, nearest_word};
 
 /// Clients renew a little before the end, and two renewals are a second apart.
 const SESSION_MIN: Duration = Duration::from_secs(2);
@@ -36,6 +36,7 @@ pub(super) fn configure(
 ) -> Result<ServeConfig, Failure> {
     config.mechanisms = mechanisms(settings)?;
     config.provider = provider(settings)?.map(Arc::new);
+    config.admin_password = admin_password(&config, settings)?.map(Arc::new);
     check_offers(&config)?;
     let session = Duration::from_millis(settings.number("login.max-session"));
     if !session.is_zero() && session < SESSION_MIN {
@@ -61,6 +62,28 @@ pub(super) fn configure(
         reserved_names,
     };
     Ok(config)
+}
+
+fn admin_password(
+    config: &ServeConfig,
+    settings: &Settings,
+) -> Result<Option<GivenPassword>, Failure> {
+    const KEY: &str = "login.admin-password-file";
+    let Some(file) = settings.optional(KEY) else {
+        return Ok(None);
+    };
+    if !config.login {
+        return Err(
+            usage(format!("{KEY} is set, but no listener asks for a password")).fix("add --login"),
+        );
+    }
+    let password = crate::cli::password_in(&file.into());
+    let password = password.map_err(|failure| {
+        failure
+            .within(KEY)
+            .fix("name a readable file whose first line is the password")
+    })?;
+    Ok(Some(GivenPassword::new(password)))
 }
 
 fn check_offers(config: &ServeConfig) -> Result<(), Failure> {
@@ -101,11 +124,16 @@ fn list<'a>(settings: &'a Settings, key: &str) -> impl Iterator<Item = &'a str> 
 fn mechanisms(settings: &Settings) -> Result<Vec<Mechanism>, Failure> {
     let known = list(settings, "login.mechanisms").map(|name| {
         Mechanism::find(&name.to_ascii_uppercase()).ok_or_else(|| {
-            let all = Mechanism::ALL.map(Mechanism::name).join(", ");
+            let all = Mechanism::ALL.map(Mechanism::name);
+            let meant = nearest_word(name, &all).map(|meant| format!("; did you mean `{meant}`?"));
             usage(format!(
                 "login.mechanisms names `{name}`, which this broker does not have"
             ))
-            .fix(format!("choose among {all}"))
+            .fix(format!(
+                "choose among {}{}",
+                all.join(", "),
+                meant.unwrap_or_default()
+            ))
         })
     });
     known.collect()
