@@ -165,7 +165,7 @@ impl RaftDirectory {
         let path = self.path.join(name);
         let mut options = OpenOptions::new();
         options.read(true).write(true).create_new(true);
-        let file = room::made(&path, &options, |file| {
+        let file = room::create_file(&path, &options, |file| {
             reserve(file, len)?;
             file.write_all_at(head, 0)?;
             fill(file, head.len() as u64, len)
@@ -258,7 +258,7 @@ fn replace(directory: &Path, name: &str, bytes: &[u8]) -> Result<(), Unwritten> 
     let temporary = directory.join(format!("{name}{TEMPORARY_SUFFIX}"));
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(true);
-    let file = room::made(&temporary, &options, |file| {
+    let file = room::create_file(&temporary, &options, |file| {
         reserve(file, bytes.len() as u64)?;
         file.write_all_at(bytes, 0)
     })?;

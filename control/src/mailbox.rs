@@ -121,7 +121,7 @@ impl ControlPort for Port {
 
 impl Mailbox {
     /// The next piece of mail.
-    pub(crate) fn take(&self) -> Option<Mail> {
+    pub(crate) fn try_receive(&self) -> Option<Mail> {
         self.receiver.try_recv().ok()
     }
 

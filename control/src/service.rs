@@ -119,7 +119,7 @@ impl Service {
 
     fn take_mail(&mut self) -> Course {
         for _ in 0..MAIL_MAX {
-            match self.mailbox.take() {
+            match self.mailbox.try_receive() {
                 Some(Mail::Propose(proposal)) => self.propose(proposal),
                 Some(Mail::Attach(cores)) => self.attach(cores),
                 Some(Mail::Stop) => return Course::Stop,

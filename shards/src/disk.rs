@@ -18,11 +18,9 @@ use model::time::Instant;
 use storage::{FileKey, FileOp, Io, IoError, IoId, IoOutcome};
 
 pub mod ballast;
-pub(crate) mod faults;
 pub(crate) mod files;
 pub mod fs;
 pub mod lock;
-pub(crate) mod pool;
 #[cfg(test)]
 mod tests;
 mod throttle;
@@ -30,11 +28,11 @@ mod throttle;
 pub use fs::FsDisk;
 pub use lock::{DirectoryLock, LockError};
 
-use crate::mailbox::MailSlot;
+use crate::buffer::{AlignedBuffer, Pool};
+use crate::mailbox::{FileDone, MailSlot};
 use crate::ring::operation::PartialRead;
 use crate::ring::{Operation, Ring};
-use files::{FileDone, FileRequest, FileThread, Target};
-use pool::{AlignedBuffer, Pool};
+use files::{FileRequest, FileThread, Target};
 
 /// Weight of a new sample in the usual write time: one in eight, as TCP does for its round trips.
 const SAMPLE_SHIFT: u32 = 3;
@@ -143,7 +141,7 @@ impl DirectDisk {
                 let Some(file) = self.file(id, file) else {
                     return Ok(());
                 };
-                let buffer = self.pool.take(len as usize);
+                let buffer = self.pool.take_buffer(len as usize);
                 self.reads_out += 1;
                 ring.start(Operation::Read(PartialRead {
                     id,
@@ -221,7 +219,7 @@ impl DirectDisk {
         now: Instant,
     ) -> Ended {
         self.writes_out -= 1;
-        self.pool.put(write.buffer);
+        self.pool.return_buffer(write.buffer);
         let outcome = match result {
             Ok(count) if count == write.len as usize => {
                 self.sample(now.since(write.started));
@@ -249,7 +247,7 @@ impl DirectDisk {
             Ok(added) => u32::try_from(added).unwrap_or(u32::MAX),
             Err(errno) => {
                 self.reads_out -= 1;
-                self.pool.put(read.buffer);
+                self.pool.return_buffer(read.buffer);
                 return Ok(Some((read.id, IoOutcome::Failed(io_error(errno)))));
             }
         };

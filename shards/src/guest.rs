@@ -150,7 +150,7 @@ impl Submit for Guest {
 
 impl Seat {
     /// The oldest command.
-    pub(crate) fn take(&mut self) -> Option<Asked> {
+    pub(crate) fn take_command(&mut self) -> Option<Asked> {
         self.commands.pop().ok()
     }
 
@@ -170,8 +170,8 @@ impl Seat {
     }
 
     /// The guest, if it must be woken for what it was answered.
-    pub(crate) fn claim(&mut self) -> Option<Arc<Waker>> {
+    pub(crate) fn claim_wakeup(&mut self) -> Option<Arc<Waker>> {
         let has_answered = std::mem::take(&mut self.has_answered);
-        (has_answered && self.guest.claim()).then(|| Arc::clone(&self.guest))
+        (has_answered && self.guest.claim_wakeup()).then(|| Arc::clone(&self.guest))
     }
 }

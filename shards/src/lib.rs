@@ -7,8 +7,10 @@
 //! Source: docs/design/runtime.md#threads, docs/design/runtime.md#contracts, ARCHITECTURE.md#produce;
 //! docs/design/runtime.md#the-pump; ADR-0001, ADR-0002, ADR-0009.
 
+mod buffer;
 mod clock;
 pub mod disk;
+mod faults;
 mod guest;
 mod machine;
 mod mailbox;
@@ -18,7 +20,7 @@ mod pump;
 mod ring;
 mod start;
 mod waker;
-mod watch;
+mod watchdog;
 
 pub use clock::read_wall;
 pub use disk::fs::open_for_check;
@@ -26,8 +28,7 @@ pub use guest::Guest;
 pub use machine::{Limit, MachineError, claim};
 pub use net::farewell::shut_sockets_down;
 pub use net::listener::{Door, ListenError, Listeners};
-pub use pump::Machine;
+pub use pump::{Machine, Report};
 pub use ring::probe_ring;
-pub use start::{
-    Birth, BirthFn, CoreConfig, FatalFn, Report, Running, StartConfig, StartError, start,
-};
+pub use start::{Birth, BirthFn, CoreConfig, Running, StartConfig, StartError, start};
+pub use watchdog::FatalFn;

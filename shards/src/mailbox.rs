@@ -5,6 +5,7 @@
 //! Invariants: letters of one sender arrive in order; a send may wait for room, a receive never waits.
 //! Source: docs/design/runtime.md#threads.
 
+use std::fs::File;
 use std::sync::Arc;
 
 use api::audit::AuditEvent;
@@ -12,8 +13,8 @@ use api::session::Parcel;
 use broker::{CoreMessage, CorePort};
 use crossbeam_channel::{Receiver, Sender};
 use model::ids::ConnectionId;
+use storage::{FileKey, IoId, IoOutcome};
 
-use crate::disk::files::FileDone;
 use crate::waker::Waker;
 
 /// Letters that may wait for one core. The control core and the file helper wait beyond it.
@@ -32,6 +33,17 @@ pub(crate) enum Letter {
     Audit(Box<AuditEvent>),
     /// From main, after every core reported that it stopped: leave the loop.
     Leave,
+}
+
+/// The answer of the file helper.
+#[derive(Debug)]
+pub(crate) struct FileDone {
+    /// Correlation.
+    pub(crate) id: IoId,
+    /// For the store.
+    pub(crate) outcome: IoOutcome,
+    /// A file that is open from now on.
+    pub(crate) opened: Option<(FileKey, Arc<File>)>,
 }
 
 /// The receiving side, owned by the core.

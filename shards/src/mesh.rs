@@ -167,7 +167,7 @@ impl Mesh {
     pub(crate) fn flush(&mut self, mut wake: impl FnMut(&Arc<Waker>)) {
         for link in self.links.iter_mut().flatten() {
             link.flush();
-            if std::mem::take(&mut link.has_sent) && link.waker.claim() {
+            if std::mem::take(&mut link.has_sent) && link.waker.claim_wakeup() {
                 wake(&link.waker);
             }
         }

@@ -250,19 +250,19 @@ impl Net {
 
     /// The core worked so long for a connection.
     pub(crate) fn worked(&mut self, id: ConnectionId, worked: Duration) {
-        if let Some(connection) = self.get(id) {
+        if let Some(connection) = self.find_connection(id) {
             connection.worked(worked);
         }
     }
 
-    fn get(&mut self, id: ConnectionId) -> Option<&mut Connection> {
+    fn find_connection(&mut self, id: ConnectionId) -> Option<&mut Connection> {
         let index = usize::try_from(id.get() & u64::from(u32::MAX)).ok()?;
         let connection = self.slots.get_mut(index)?.connection.as_deref_mut()?;
         (connection.id() == id).then_some(connection)
     }
 
     fn touch(&mut self, id: ConnectionId) {
-        if self.get(id).is_some_and(Connection::mark_dirty) {
+        if self.find_connection(id).is_some_and(Connection::mark_dirty) {
             self.dirty.push(id);
         }
     }
@@ -275,7 +275,7 @@ impl Net {
         result: Result<usize, i32>,
         turn: &mut Turn<'_>,
     ) {
-        let Some(connection) = self.get(id) else {
+        let Some(connection) = self.find_connection(id) else {
             return;
         };
         match connection.received(buffer, result, turn) {
@@ -292,7 +292,7 @@ impl Net {
         result: Result<usize, i32>,
         now: Instant,
     ) {
-        let Some(connection) = self.get(id) else {
+        let Some(connection) = self.find_connection(id) else {
             return;
         };
         match connection.sent(message, result, now) {
@@ -309,7 +309,7 @@ impl Net {
         reply: Reply,
         turn: &mut Turn<'_>,
     ) {
-        let Some(connection) = self.get(id) else {
+        let Some(connection) = self.find_connection(id) else {
             return;
         };
         connection.reply(ticket, reply, turn);
@@ -318,7 +318,7 @@ impl Net {
 
     /// Feeds what came of a connection's job, if that still exists.
     pub(crate) fn outcome(&mut self, id: ConnectionId, outcome: Parcel, turn: &mut Turn<'_>) {
-        if let Some(connection) = self.get(id) {
+        if let Some(connection) = self.find_connection(id) {
             connection.outcome(outcome, turn);
             self.touch(id);
         }
@@ -327,7 +327,10 @@ impl Net {
     /// The next connection whose timer is due.
     pub(crate) fn poll_due(&mut self, now: Instant) -> Option<ConnectionId> {
         while let Some((at, id)) = self.timers.pop_due(now) {
-            if self.get(id).is_some_and(|connection| connection.disarm(at)) {
+            if self
+                .find_connection(id)
+                .is_some_and(|connection| connection.disarm(at))
+            {
                 return Some(id);
             }
         }
@@ -336,7 +339,7 @@ impl Net {
 
     /// Lets a connection look at the time.
     pub(crate) fn handle_timeout(&mut self, id: ConnectionId, turn: &mut Turn<'_>) {
-        let Some(connection) = self.get(id) else {
+        let Some(connection) = self.find_connection(id) else {
             return;
         };
         match connection.handle_timeout(turn) {
@@ -356,8 +359,8 @@ impl Net {
     }
 
     /// Hands a connection's waiting requests to its session.
-    pub(crate) fn feed(&mut self, id: ConnectionId, turn: &mut Turn<'_>) {
-        if let Some(connection) = self.get(id) {
+    pub(crate) fn feed_backlog(&mut self, id: ConnectionId, turn: &mut Turn<'_>) {
+        if let Some(connection) = self.find_connection(id) {
             connection.feed_backlog(turn);
             self.touch(id);
         }
@@ -391,7 +394,7 @@ impl Net {
     /// The ring refuses submissions altogether.
     pub(crate) fn serve_touched(&mut self, now: Instant, ring: &mut Ring) -> Result<(), Fatal> {
         while let Some(id) = self.dirty.pop() {
-            if let Some(connection) = self.get(id) {
+            if let Some(connection) = self.find_connection(id) {
                 connection.clear_dirty();
             }
             self.serve(id, now, ring)?;
@@ -438,7 +441,7 @@ impl Net {
             let Some(id) = self.waiting.pop_front() else {
                 return Ok(());
             };
-            let Some(connection) = self.get(id) else {
+            let Some(connection) = self.find_connection(id) else {
                 continue;
             };
             connection.clear_waiting();

@@ -18,7 +18,7 @@ use api::{Caller, Command, CommandSink, Origin, Reply};
 use broker::{ControlPort, CoreMessage, Guard, Input, Output, Proposal, Router};
 use crossbeam_channel::Sender;
 use model::fatal::Fatal;
-use model::ids::ConnectionId;
+use model::ids::{ConnectionId, ShardId};
 use model::limits::guest::COMMANDS_MAX;
 use model::limits::pump::{COMMANDS_AHEAD, COMPLETIONS_MAX, CONTROL_MAX, MESH_MAX};
 use model::meter::table::{CoreMeters, PumpMeters};
@@ -37,9 +37,8 @@ use crate::mailbox::{Letter, Mailbox};
 use crate::mesh::{Mesh, MeshMessage};
 use crate::net::{Net, Turn};
 use crate::ring::{Completed, Operation, Ring};
-use crate::start::Report;
 use crate::waker::Waker;
-use crate::watch::Beat;
+use crate::watchdog::Heartbeat;
 use park::Spin;
 
 /// A turn of this length is worth a look: it kept clients waiting.
@@ -48,6 +47,15 @@ const LONG_ROUND: Duration = Duration::from_millis(1);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long answers may still be sent after the machine stopped.
 const LINGER: Duration = Duration::from_secs(1);
+
+/// What a core tells main.
+#[derive(Clone, Debug)]
+pub enum Report {
+    /// Its orderly stop is complete.
+    Stopped(ShardId),
+    /// The process must end; `on_fatal` was called.
+    Fatal(ShardId, Fatal),
+}
 
 /// The pure machine a core runs; [`broker::Shard`] in production.
 pub trait Machine {
@@ -139,7 +147,7 @@ pub(crate) struct Parts<M> {
     pub(crate) seat: Seat,
     pub(crate) mailbox: Mailbox,
     pub(crate) waker: Arc<Waker>,
-    pub(crate) beat: Arc<Beat>,
+    pub(crate) beat: Arc<Heartbeat>,
     pub(crate) router: Router,
     pub(crate) control: Box<dyn ControlPort>,
     pub(crate) listeners: Vec<TcpListener>,
@@ -175,7 +183,7 @@ pub(crate) struct Pump<M> {
     seat: Seat,
     mailbox: Mailbox,
     waker: Arc<Waker>,
-    beat: Arc<Beat>,
+    beat: Arc<Heartbeat>,
     router: Router,
     control: Box<dyn ControlPort>,
     clock: Clock,
@@ -492,7 +500,7 @@ impl<M: Machine> Pump<M> {
                 now: self.now,
                 commands: &mut self.commands,
             };
-            self.net.feed(connection, &mut turn);
+            self.net.feed_backlog(connection, &mut turn);
             self.route(connection)?;
         }
         self.net.open_called(self.now);
@@ -535,7 +543,7 @@ impl<M: Machine> Pump<M> {
     fn take_guest(&mut self) -> Result<(), Fatal> {
         let most = if self.has_more { 1 } else { COMMANDS_MAX };
         for _ in 0..most {
-            let Some((origin, principal, command)) = self.seat.take() else {
+            let Some((origin, principal, command)) = self.seat.take_command() else {
                 return Ok(());
             };
             self.admit(origin, Some(principal), command)?;
@@ -667,7 +675,7 @@ impl<M: Machine> Pump<M> {
             }
         };
         mesh.flush(&mut wake);
-        if let Some(guest) = seat.claim() {
+        if let Some(guest) = seat.claim_wakeup() {
             wake(&guest);
         }
         outcome

@@ -151,7 +151,7 @@ impl Ring {
         if is_idle {
             return Ok(());
         }
-        Self::settle(self.ring.submit())
+        Self::check_enter(self.ring.submit())
     }
 
     /// Submits what was started and waits for a completion, at most `timeout`.
@@ -160,11 +160,11 @@ impl Ring {
     /// The kernel refuses submissions altogether.
     pub(crate) fn wait(&mut self, timeout: Option<Duration>) -> Result<(), Fatal> {
         match timeout {
-            None => Self::settle(self.ring.submit_and_wait(1)),
+            None => Self::check_enter(self.ring.submit_and_wait(1)),
             Some(timeout) => {
                 let timespec = types::Timespec::from(timeout);
                 let arguments = types::SubmitArgs::new().timespec(&timespec);
-                Self::settle(self.ring.submitter().submit_with_args(1, &arguments))
+                Self::check_enter(self.ring.submitter().submit_with_args(1, &arguments))
             }
         }
     }
@@ -174,10 +174,10 @@ impl Ring {
     /// # Errors
     /// The kernel refuses submissions altogether.
     pub(crate) fn wait_for(&mut self, count: usize) -> Result<(), Fatal> {
-        Self::settle(self.ring.submit_and_wait(count))
+        Self::check_enter(self.ring.submit_and_wait(count))
     }
 
-    fn settle(result: std::io::Result<usize>) -> Result<(), Fatal> {
+    fn check_enter(result: std::io::Result<usize>) -> Result<(), Fatal> {
         match result.map_err(|error| (error.raw_os_error(), error)) {
             Ok(_) => Ok(()),
             // Timed out, interrupted, or completions must be taken first: all are ordinary.

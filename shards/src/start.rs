@@ -1,6 +1,6 @@
 //! Starting and ending the data cores.
 //!
-//! Owns: the threads of the cores, of the file helper and of the watcher.
+//! Owns: the threads of the cores, of the file helper and of the watchdog.
 //! Never: decides which machine a core runs; whoever starts the cores says how it is born.
 //! Invariants: [`start`] returns when every core is ready to serve, or none is left running.
 //! Source: docs/design/runtime.md#threads, docs/design/recovery.md#steps.
@@ -16,7 +16,6 @@ use api::audit::AuditEvent;
 use broker::metadata::Image;
 use broker::{ControlPort, CorePort, Router};
 use crossbeam_channel::{Receiver, Sender};
-use model::fatal::Fatal;
 use model::ids::ShardId;
 use model::meter::table::CoreMeters;
 use model::time::Now;
@@ -32,10 +31,10 @@ use crate::mesh::Mesh;
 use crate::net::jobs::{CORES_PER_PAIR, JobSlot, JobThreads};
 use crate::net::listener::{Door, Listeners};
 use crate::net::{Net, NetConfig};
-use crate::pump::{Machine, Parts, Pump};
+use crate::pump::{Machine, Parts, Pump, Report};
 use crate::ring::Ring;
 use crate::waker::Waker;
-use crate::watch::{Beat, Watcher};
+use crate::watchdog::{FatalFn, Heartbeat, Watchdog};
 
 /// What a machine is born from, on its own core's thread.
 #[derive(Clone, Copy, Debug)]
@@ -52,9 +51,6 @@ pub struct Birth<'a> {
 
 /// Makes a core's machine on the core's thread: recovery happens here.
 pub type BirthFn<M> = Box<dyn FnOnce(Birth<'_>) -> Result<M, StartError> + Send>;
-
-/// Called when the process must end, on the thread that found out. Should not return for long.
-pub type FatalFn = Arc<dyn Fn(&Fatal) + Send + Sync>;
 
 /// One core.
 pub struct CoreConfig<M> {
@@ -121,15 +117,6 @@ pub enum StartError {
     Ended(ShardId),
 }
 
-/// What a core tells main.
-#[derive(Clone, Debug)]
-pub enum Report {
-    /// Its orderly stop is complete.
-    Stopped(ShardId),
-    /// The process must end; `on_fatal` was called.
-    Fatal(ShardId, Fatal),
-}
-
 /// The running cores.
 #[derive(Debug)]
 pub struct Running {
@@ -138,7 +125,7 @@ pub struct Running {
     threads: Vec<JoinHandle<()>>,
     /// Of the file helper and of whoever does jobs.
     helpers: Vec<JoinHandle<()>>,
-    watcher: Watcher,
+    watchdog: Watchdog,
     reports: Receiver<Report>,
     meters: Vec<CoreMeters>,
     guest: Option<Guest>,
@@ -224,7 +211,7 @@ impl Running {
             .map(JoinHandle::join)
             .fold(true, |is_clean, ended| is_clean & ended.is_ok());
         // Last: a core may hang on its way out.
-        self.watcher.leave() && is_clean
+        self.watchdog.leave() && is_clean
     }
 }
 
@@ -256,7 +243,7 @@ struct Own<M> {
     mesh: Mesh,
     seat: Seat,
     waker: Arc<Waker>,
-    beat: Arc<Beat>,
+    beat: Arc<Heartbeat>,
     slot: MailSlot,
     mailbox: Mailbox,
     meters: CoreMeters,
@@ -270,7 +257,7 @@ pub fn start<M: Machine + 'static>(config: StartConfig<M>) -> Result<Running, St
     let cores = config.cores.len();
     let (listeners, doors): (Vec<_>, _) = config.listeners.into_iter().unzip();
     let address = listeners.first().map(Listeners::address);
-    let sockets = deal(listeners, cores)?;
+    let sockets = distribute_sockets(listeners, cores)?;
     let (Some(address), Ok(shards)) = (address, u16::try_from(cores)) else {
         return Err(StartError::Cores { cores, sockets: 0 });
     };
@@ -289,13 +276,13 @@ pub fn start<M: Machine + 'static>(config: StartConfig<M>) -> Result<Running, St
             })?;
     helpers.push(files);
     let clock = Clock::new();
-    let (owns, guest) = furnish(config.cores, sockets, clock)?;
+    let (owns, guest) = equip_cores(config.cores, sockets, clock)?;
     let watched = |own: &Own<M>| (Arc::clone(&own.beat), Arc::clone(&own.meters.pump));
     let beats = owns.iter().map(watched).collect();
     let on_fatal = Arc::clone(&config.on_fatal);
-    let watcher = Watcher::start(beats, clock, config.stall, on_fatal).map_err(|source| {
+    let watchdog = Watchdog::start(beats, clock, config.stall, on_fatal).map_err(|source| {
         StartError::System {
-            what: "watcher thread",
+            what: "watchdog thread",
             source,
         }
     })?;
@@ -321,7 +308,7 @@ pub fn start<M: Machine + 'static>(config: StartConfig<M>) -> Result<Running, St
         slots,
         threads: Vec::new(),
         helpers,
-        watcher,
+        watchdog,
         reports: reported,
         meters: Vec::new(),
         guest: Some(guest),
@@ -339,23 +326,26 @@ pub fn start<M: Machine + 'static>(config: StartConfig<M>) -> Result<Running, St
 }
 
 /// The sockets by core, each core's in the order of the listeners.
-fn deal(listeners: Vec<Listeners>, cores: usize) -> Result<Vec<Vec<TcpListener>>, StartError> {
-    let mut dealt: Vec<_> = (0..cores).map(|_| Vec::new()).collect();
+fn distribute_sockets(
+    listeners: Vec<Listeners>,
+    cores: usize,
+) -> Result<Vec<Vec<TcpListener>>, StartError> {
+    let mut by_core: Vec<_> = (0..cores).map(|_| Vec::new()).collect();
     for sockets in listeners.into_iter().map(Listeners::into_sockets) {
         if sockets.len() != cores {
             let sockets = sockets.len();
             return Err(StartError::Cores { cores, sockets });
         }
-        dealt
+        by_core
             .iter_mut()
             .zip(sockets)
             .for_each(|(own, socket)| own.push(socket));
     }
-    Ok(dealt)
+    Ok(by_core)
 }
 
 /// Gives every core its sockets, its end of the mesh, its mailbox and its seat for the guest.
-fn furnish<M>(
+fn equip_cores<M>(
     cores: Vec<CoreConfig<M>>,
     sockets: Vec<Vec<TcpListener>>,
     clock: Clock,
@@ -372,7 +362,7 @@ fn furnish<M>(
     let (guest, seats) = guest::between(&wakers, clock).map_err(missing)?;
     let ways = meshes.into_iter().zip(seats);
     let all = cores.into_iter().zip(sockets).zip(ways).zip(wakers);
-    let furnished =
+    let equipped =
         (0_u16..)
             .zip(all)
             .map(|(index, (((config, listeners), (mesh, seat)), waker))| {
@@ -384,13 +374,13 @@ fn furnish<M>(
                     mesh,
                     seat,
                     waker,
-                    beat: Arc::new(Beat::new()),
+                    beat: Arc::new(Heartbeat::new()),
                     slot,
                     mailbox,
                     meters: CoreMeters::default(),
                 }
             });
-    Ok((furnished.collect(), guest))
+    Ok((equipped.collect(), guest))
 }
 
 fn launch<M: Machine + 'static>(

@@ -72,14 +72,14 @@ impl Waker {
     }
 
     /// Whether the caller, having queued something, must wake the thread. At most one caller is told so.
-    pub(crate) fn claim(&self) -> bool {
+    pub(crate) fn claim_wakeup(&self) -> bool {
         fence(Ordering::SeqCst);
         self.is_sleeping.load(Ordering::SeqCst) && self.is_sleeping.swap(false, Ordering::SeqCst)
     }
 
     /// Wakes the core if it sleeps; for threads without a ring.
     pub(crate) fn wake(&self) {
-        if self.claim() {
+        if self.claim_wakeup() {
             self.wake_by_event();
         }
     }

@@ -36,7 +36,7 @@ impl From<io::Error> for Unwritten {
 }
 
 /// Makes a file and its contents; nothing is flushed yet.
-pub(super) fn made(
+pub(super) fn create_file(
     path: &Path,
     options: &OpenOptions,
     contents: impl FnOnce(&File) -> io::Result<()>,

@@ -150,8 +150,8 @@ fn left_overs_of_a_replacement_are_removed() {
 fn a_file_that_is_not_ours_stops_the_start_and_stays() {
     let dir = tempfile::tempdir().unwrap();
     let directory = open(dir.path());
-    let stray = dir.path().join("raft/notes.txt");
-    fs::write(&stray, b"mine").unwrap();
-    assert!(matches!(directory.load(), Err(ControlError::UnknownFile(path)) if path == stray));
-    assert!(stray.exists());
+    let foreign = dir.path().join("raft/notes.txt");
+    fs::write(&foreign, b"mine").unwrap();
+    assert!(matches!(directory.load(), Err(ControlError::UnknownFile(path)) if path == foreign));
+    assert!(foreign.exists());
 }

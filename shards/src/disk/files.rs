@@ -59,17 +59,6 @@ pub(crate) struct FileRequest {
     pub(crate) reply: MailSlot,
 }
 
-/// What was done.
-#[derive(Debug)]
-pub(crate) struct FileDone {
-    /// Correlation.
-    pub(crate) id: IoId,
-    /// For the store.
-    pub(crate) outcome: IoOutcome,
-    /// A file that is open from now on.
-    pub(crate) opened: Option<(FileKey, Arc<File>)>,
-}
-
 /// The way to the helper thread. It ends when the last of these is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct FileThread {
@@ -343,7 +332,7 @@ fn cut_down(path: &Path) -> io::Result<()> {
 
 /// Makes the directory entry of `path` durable.
 pub(super) fn sync_parent(path: &Path) -> io::Result<()> {
-    if super::faults::skips_directory_sync() {
+    if crate::faults::skips_directory_sync() {
         return Ok(());
     }
     match above(path) {

@@ -267,7 +267,7 @@ impl Connection {
             }
         }
         self.received_at = turn.now.instant;
-        self.feed(turn);
+        self.feed_session(turn);
         Ok(())
     }
 
@@ -336,7 +336,7 @@ impl Connection {
     /// Hands over requests that waited in the buffer.
     pub(crate) fn feed_backlog(&mut self, turn: &mut Turn<'_>) {
         if self.has_backlog {
-            self.feed(turn);
+            self.feed_session(turn);
         }
     }
 
@@ -379,7 +379,7 @@ impl Connection {
     }
 
     /// Hands whole frames to the session.
-    fn feed(&mut self, turn: &mut Turn<'_>) {
+    fn feed_session(&mut self, turn: &mut Turn<'_>) {
         if !self.is_open() {
             return;
         }
@@ -461,7 +461,7 @@ impl Connection {
         ring: &mut Ring,
     ) -> Result<Memory, Fatal> {
         let Some(buffer) = self.buffer.as_ref() else {
-            return Ok(self.settle_memory(memory, self.frame_bytes));
+            return Ok(self.adjust_reservation(memory, self.frame_bytes));
         };
         let frame = if self.has_backlog || !self.is_open() {
             None
@@ -477,7 +477,7 @@ impl Connection {
         let large = frame
             .filter(|frame| *frame > RECEIVE_BUFFER_BYTES)
             .unwrap_or(0);
-        let state = self.settle_memory(memory, large);
+        let state = self.adjust_reservation(memory, large);
         let output = self
             .message
             .as_ref()
@@ -496,7 +496,7 @@ impl Connection {
     }
 
     /// Adjusts the reservation to the large frame being received plus what the session still works on.
-    fn settle_memory(&mut self, memory: &mut Admission, frame: usize) -> Memory {
+    fn adjust_reservation(&mut self, memory: &mut Admission, frame: usize) -> Memory {
         let wanted = frame.saturating_add(self.session.bytes_in_flight());
         if wanted <= self.reserved {
             memory.release(self.reserved - wanted);

@@ -12,7 +12,7 @@ use model::fatal::Fatal;
 use model::time::Instant;
 
 use super::{Machine, Pump, Stop};
-use crate::watch::LOOK;
+use crate::watchdog::CHECK_INTERVAL;
 
 /// Longest polling while a durable write is out. Measured: 20 to 50 us is the useful range.
 const WRITE_POLL_MAX: Duration = Duration::from_micros(50);
@@ -113,7 +113,7 @@ impl<M: Machine> Pump<M> {
         let is_pressed = self.mesh.has_overflow() || !self.proposals.is_empty();
         let pause = is_pressed.then(|| now.after(OVERFLOW_PAUSE));
         // Whether the kernel keeps this core while it takes a read, or only the read, shows if the core turns.
-        let look = self.disk.has_reads_out().then(|| now.after(LOOK));
+        let look = self.disk.has_reads_out().then(|| now.after(CHECK_INTERVAL));
         [self.deadline(), pause, look].into_iter().flatten().min()
     }
 

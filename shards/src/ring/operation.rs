@@ -22,7 +22,7 @@ use model::time::Instant;
 use storage::IoId;
 
 use super::WOKEN;
-use crate::disk::pool::AlignedBuffer;
+use crate::buffer::AlignedBuffer;
 use crate::waker::Waker;
 
 /// Chunks of one vectored send. The kernel's `UIO_MAXIOV`.
@@ -186,7 +186,7 @@ impl Operation {
                 assert!(*len as usize <= buffer.len(), "write beyond the buffer");
                 opcode::Write::new(fd(&**file), buffer.bytes().as_ptr(), *len)
                     .offset(*position)
-                    .rw_flags(crate::disk::faults::write_flags())
+                    .rw_flags(crate::faults::write_flags())
                     .build()
             }
             Self::Fill {

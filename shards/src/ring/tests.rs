@@ -8,7 +8,7 @@ use storage::IoId;
 
 use super::operation::PartialRead;
 use super::{Completed, Operation, Ring};
-use crate::disk::pool::AlignedBuffer;
+use crate::buffer::AlignedBuffer;
 use crate::waker::Waker;
 
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -48,13 +48,13 @@ fn an_event_wakes_the_ring() {
 #[test]
 fn only_a_sleeping_core_is_claimed_and_only_once() {
     let waker = Waker::new().unwrap();
-    assert!(!waker.claim());
+    assert!(!waker.claim_wakeup());
     waker.begin_sleep();
-    assert!(waker.claim());
-    assert!(!waker.claim());
+    assert!(waker.claim_wakeup());
+    assert!(!waker.claim_wakeup());
     waker.begin_sleep();
     waker.end_sleep();
-    assert!(!waker.claim());
+    assert!(!waker.claim_wakeup());
 }
 
 #[test]

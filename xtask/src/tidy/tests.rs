@@ -82,7 +82,7 @@ fn unsafe_outside_its_places_is_found() {
     let found = text_findings("shards/src/pump.rs", "fn f() { unsafe { g() } }\n");
     assert_eq!(
         found,
-        ["unsafe only in shards ring, disk, net, memory (rule 25)"]
+        ["unsafe only in shards ring, buffer, net (rule 25)"]
     );
     assert!(text_findings("shards/src/ring.rs", "fn f() { unsafe { g() } }\n").is_empty());
 }

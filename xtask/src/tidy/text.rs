@@ -17,9 +17,8 @@ const UNSAFE_BLOCKS_MAX: usize = 30;
 const UNSAFE_PLACES: &[&str] = &[
     "perf/src/ruler/ring",
     "shards/src/ring",
-    "shards/src/disk",
     "shards/src/net",
-    "shards/src/memory",
+    "shards/src/buffer",
 ];
 
 /// Names that become sinks.
@@ -170,7 +169,7 @@ fn count_unsafe(source: &Source, findings: &mut Vec<Finding>) -> usize {
                 findings.push(at(
                     source,
                     index + 1,
-                    "unsafe only in shards ring, disk, net, memory (rule 25)",
+                    "unsafe only in shards ring, buffer, net (rule 25)",
                 ));
             }
         }

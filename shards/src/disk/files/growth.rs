@@ -16,7 +16,7 @@ use model::limits::BLOCK_BYTES;
 use storage::io::HEAD_BYTES_MAX;
 
 use super::open_direct;
-use crate::disk::pool::AlignedBuffer;
+use crate::buffer::AlignedBuffer;
 
 #[cfg(test)]
 mod tests;

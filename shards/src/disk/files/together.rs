@@ -19,9 +19,9 @@ use storage::{FileOp, IoError, IoOutcome};
 
 use super::growth::Growth;
 use super::waves::Waves;
-use super::{Done, FileDone, FileRequest, Target, begin_create, carry_out};
+use super::{Done, FileRequest, Target, begin_create, carry_out};
 use crate::disk::io_error_of;
-use crate::mailbox::Letter;
+use crate::mailbox::{FileDone, Letter};
 
 /// Priority of compaction: cores and their helpers come first.
 const HOUSEKEEPING_NICE: i32 = 10;
@@ -158,7 +158,7 @@ impl Filler {
     /// Writes what is left of each file, or notes why not.
     fn lay_out(&mut self, growths: &mut [&mut Growth]) {
         if matches!(self, Self::Unmade) {
-            *self = Self::made();
+            *self = Self::open_ring();
         }
         let Self::Waves(waves) = self else {
             growths.iter_mut().for_each(|growth| growth.lay_out());
@@ -173,7 +173,7 @@ impl Filler {
         }
     }
 
-    fn made() -> Self {
+    fn open_ring() -> Self {
         match Waves::new() {
             Ok(waves) => Self::Waves(Box::new(waves)),
             Err(error) => {

@@ -13,7 +13,7 @@ use model::fatal::{Fatal, Reason};
 use model::limits::BLOCK_BYTES;
 
 use super::growth::{FILL_BYTES, Growth, zeros};
-use crate::disk::pool::AlignedBuffer;
+use crate::buffer::AlignedBuffer;
 use crate::ring::{Completed, Operation, Ring};
 
 #[cfg(test)]

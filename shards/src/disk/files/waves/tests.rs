@@ -70,11 +70,11 @@ fn every_file_has_its_own_head_and_zeros_whatever_wave_it_is_in() {
 #[test]
 fn a_file_that_cannot_be_written_fails_alone_and_goes_back() {
     let root = tempfile::tempdir().unwrap();
-    let sealed = memfd_create("sealed", MemfdFlags::ALLOW_SEALING).unwrap();
-    let sealed = Arc::new(File::from(sealed));
-    sealed.set_len(8192).unwrap();
-    let refused = Growth::of_open(&sealed, 65_536).unwrap();
-    fcntl_add_seals(&*sealed, SealFlags::WRITE).unwrap();
+    let read_only = memfd_create("read_only", MemfdFlags::ALLOW_SEALING).unwrap();
+    let read_only = Arc::new(File::from(read_only));
+    read_only.set_len(8192).unwrap();
+    let refused = Growth::of_open(&read_only, 65_536).unwrap();
+    fcntl_add_seals(&*read_only, SealFlags::WRITE).unwrap();
     let mut growths = vec![refused];
     growths.extend((1..5).map(|number| new_file(root.path(), number, 77_824)));
     lay_out(&mut Waves::new().unwrap(), &mut growths);
@@ -83,7 +83,7 @@ fn a_file_that_cannot_be_written_fails_alone_and_goes_back() {
         if number == 0 {
             let error = finished.unwrap_err();
             assert_eq!(error.kind(), ErrorKind::PermissionDenied);
-            assert_eq!(sealed.metadata().unwrap().len(), 8192);
+            assert_eq!(read_only.metadata().unwrap().len(), 8192);
             continue;
         }
         finished.unwrap();

@@ -39,7 +39,7 @@ fn gathering_overwrites_what_was_there() {
 #[test]
 fn a_lent_buffer_comes_home_from_another_thread() {
     let mut pool = Pool::new();
-    let mut buffer = pool.take(5000);
+    let mut buffer = pool.take_buffer(5000);
     buffer.bytes_mut()[0] = 42;
     let address = buffer.bytes().as_ptr().addr();
     let lent = pool.lend(buffer, 4999);
@@ -51,13 +51,13 @@ fn a_lent_buffer_comes_home_from_another_thread() {
     });
     assert_eq!(half[0], 42, "the last handle keeps it");
     drop(half);
-    assert_eq!(pool.take(5000).bytes().as_ptr().addr(), address);
+    assert_eq!(pool.take_buffer(5000).bytes().as_ptr().addr(), address);
 }
 
 #[test]
 fn a_lent_buffer_outlives_the_pool() {
     let mut pool = Pool::new();
-    let buffer = pool.take(1);
+    let buffer = pool.take_buffer(1);
     let lent = pool.lend(buffer, 1);
     drop(pool);
     assert_eq!(&lent[..], &[0]);
@@ -67,14 +67,14 @@ fn a_lent_buffer_outlives_the_pool() {
 fn what_is_kept_is_bounded() {
     let mut pool = Pool::new();
     let count = KEPT_BYTES_PER_CLASS / CLASSES[8] + 3;
-    let buffers: Vec<_> = (0..count).map(|_| pool.take(CLASSES[8])).collect();
+    let buffers: Vec<_> = (0..count).map(|_| pool.take_buffer(CLASSES[8])).collect();
     for buffer in buffers {
-        pool.put(buffer);
+        pool.return_buffer(buffer);
     }
     assert_eq!(pool.classes[8].len(), KEPT_BYTES_PER_CLASS / CLASSES[8]);
-    pool.put(AlignedBuffer::zeroed(9 << 20));
+    pool.return_buffer(AlignedBuffer::zeroed(9 << 20));
     assert_eq!(
-        pool.take(9 << 20).len(),
+        pool.take_buffer(9 << 20).len(),
         9 << 20,
         "what fits no class is not kept"
     );
@@ -92,7 +92,7 @@ fn a_large_write_gets_memory_in_one_piece_that_is_used_again() {
     );
     assert!(buffer.bytes().iter().all(|byte| *byte == 0));
     buffer.bytes_mut()[HUGE_BYTES - 1] = 42;
-    pool.put(buffer);
+    pool.return_buffer(buffer);
     let again = pool.take_for_write(HUGE_BYTES);
     assert_eq!(again.bytes().as_ptr().addr(), address);
     assert_eq!(again.bytes()[HUGE_BYTES - 1], 42, "its memory is its own");
@@ -103,7 +103,7 @@ fn small_and_very_large_writes_and_all_reads_use_ordinary_memory() {
     let mut pool = Pool::new();
     assert!(!pool.take_for_write(ORDINARY_BYTES_MAX).is_huge());
     assert!(!pool.take_for_write(HUGE_BYTES + 1).is_huge());
-    assert!(!pool.take(HUGE_BYTES / 2).is_huge());
+    assert!(!pool.take_buffer(HUGE_BYTES / 2).is_huge());
     assert_eq!(pool.huge_count, 0);
 }
 
@@ -117,7 +117,7 @@ fn huge_pages_are_bounded_and_further_writes_use_ordinary_memory() {
     let more = pool.take_for_write(1 << 20);
     assert!(!more.is_huge());
     assert_eq!(more.len(), 1 << 20);
-    pool.put(more);
-    pool.put(buffers.pop().unwrap());
+    pool.return_buffer(more);
+    pool.return_buffer(buffers.pop().unwrap());
     assert!(pool.take_for_write(1 << 20).is_huge());
 }

@@ -172,22 +172,22 @@ impl Pool {
     }
 
     /// A buffer of at least `len` bytes with arbitrary initialised contents.
-    pub(crate) fn take(&mut self, len: usize) -> AlignedBuffer {
+    pub(crate) fn take_buffer(&mut self, len: usize) -> AlignedBuffer {
         let Some(class) = CLASSES.iter().position(|size| *size >= len) else {
             return AlignedBuffer::zeroed(len);
         };
         if self.classes[class].is_empty() {
-            self.collect();
+            self.collect_returns();
         }
         self.classes[class]
             .pop()
             .unwrap_or_else(|| AlignedBuffer::zeroed(CLASSES[class]))
     }
 
-    /// As [`Self::take`], for a write: a large one gets memory in one piece while there is some.
+    /// As [`Self::take_buffer`], for a write: a large one gets memory in one piece while there is some.
     pub(crate) fn take_for_write(&mut self, len: usize) -> AlignedBuffer {
         if len <= ORDINARY_BYTES_MAX || len > HUGE_BYTES {
-            return self.take(len);
+            return self.take_buffer(len);
         }
         if let Some(buffer) = self.huge.pop() {
             return buffer;
@@ -198,11 +198,11 @@ impl Pool {
             self.huge_count += 1;
             return buffer;
         }
-        self.take(len)
+        self.take_buffer(len)
     }
 
     /// Gives a buffer back.
-    pub(crate) fn put(&mut self, buffer: AlignedBuffer) {
+    pub(crate) fn return_buffer(&mut self, buffer: AlignedBuffer) {
         if buffer.is_huge() {
             self.huge.push(buffer);
             return;
@@ -215,9 +215,9 @@ impl Pool {
         }
     }
 
-    fn collect(&mut self) {
+    fn collect_returns(&mut self) {
         while let Ok(buffer) = self.returns.try_recv() {
-            self.put(buffer);
+            self.return_buffer(buffer);
         }
     }
 

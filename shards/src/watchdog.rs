@@ -20,20 +20,22 @@ use model::time::Instant;
 use storage::StallLimits;
 
 use crate::clock::Clock;
-use crate::start::FatalFn;
 
 #[cfg(test)]
 mod tests;
 
 /// Interval of looking, and the longest time between two looks that counts: more means that the process did
 /// not run.
-pub(crate) const LOOK: Duration = Duration::from_millis(500);
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Called when the process must end, on the thread that found out. Should not return for long.
+pub type FatalFn = Arc<dyn Fn(&Fatal) + Send + Sync>;
 
 /// When a core turns again at the latest, as it says itself.
 #[derive(Debug)]
-pub(crate) struct Beat(AtomicU64);
+pub(crate) struct Heartbeat(AtomicU64);
 
-impl Beat {
+impl Heartbeat {
     /// Of a core that promised nothing yet.
     pub(crate) fn new() -> Self {
         Self(AtomicU64::new(u64::MAX))
@@ -78,7 +80,7 @@ impl Seen {
     };
 
     /// Looks at what the core promises; `passed` since the last look.
-    fn look(
+    fn check_heartbeat(
         &mut self,
         now: Instant,
         passed: Duration,
@@ -93,7 +95,7 @@ impl Seen {
         let overdue = now.since(promised);
         self.late = match overdue.is_zero() {
             true => Duration::ZERO,
-            false => before + passed.min(LOOK).min(overdue),
+            false => before + passed.min(CHECK_INTERVAL).min(overdue),
         };
         if self.late >= limits.fence {
             return Some(Finding::Stuck(self.late));
@@ -111,16 +113,16 @@ impl Seen {
 }
 
 /// A core to look at, and where it counts.
-pub(crate) type Watched = (Arc<Beat>, Arc<PumpMeters>);
+pub(crate) type Watched = (Arc<Heartbeat>, Arc<PumpMeters>);
 
 /// The thread that looks; it ends when this is dropped or [`Self::leave`] is called.
 #[derive(Debug)]
-pub(crate) struct Watcher {
+pub(crate) struct Watchdog {
     stop: Sender<()>,
     thread: JoinHandle<()>,
 }
 
-impl Watcher {
+impl Watchdog {
     /// Looks at the cores, in shard order, from now on.
     ///
     /// # Errors
@@ -135,7 +137,7 @@ impl Watcher {
         let thread = std::thread::Builder::new()
             .name("rapidmq-watch".to_owned())
             .spawn(move || {
-                if let Some(fatal) = watch(&beats, clock, &limits, &stopped) {
+                if let Some(fatal) = watch_cores(&beats, clock, &limits, &stopped) {
                     on_fatal(&fatal);
                 }
             })?;
@@ -150,7 +152,7 @@ impl Watcher {
 }
 
 /// Looks until the other end of `stopped` is gone or a core is stuck.
-fn watch(
+fn watch_cores(
     beats: &[Watched],
     clock: Clock,
     limits: &StallLimits,
@@ -158,15 +160,15 @@ fn watch(
 ) -> Option<Fatal> {
     let mut cores = vec![Seen::NEW; beats.len()];
     let mut last = clock.instant();
-    while stopped.recv_timeout(LOOK) == Err(RecvTimeoutError::Timeout) {
+    while stopped.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
         let now = clock.instant();
         let passed = now.since(last);
         last = now;
         for (shard, (seen, (beat, meters))) in (0_u16..).zip(cores.iter_mut().zip(beats)) {
-            let finding = seen.look(now, passed, beat.promised(), limits);
+            let finding = seen.check_heartbeat(now, passed, beat.promised(), limits);
             meters.late.set_time(seen.late);
             if let Some(finding) = finding
-                && let Some(fatal) = report(ShardId::new(shard), finding)
+                && let Some(fatal) = report_finding(ShardId::new(shard), finding)
             {
                 return Some(fatal);
             }
@@ -176,7 +178,7 @@ fn watch(
 }
 
 /// Says what was found; what must end the process is given back.
-fn report(shard: ShardId, finding: Finding) -> Option<Fatal> {
+fn report_finding(shard: ShardId, finding: Finding) -> Option<Fatal> {
     match finding {
         Finding::Late(late) => {
             let late_ms = late.as_millis();
