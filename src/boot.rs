@@ -21,7 +21,9 @@ use model::ids::ShardId;
 use model::meter::table::CoreMeters;
 use shards::disk::ballast::{self, Ballast};
 use shards::disk::{DirectoryLock, LockError};
-use shards::{CoreConfig, Limit, ListenError, MachineError, Running, StartConfig, StartError};
+use shards::{
+    CoreConfig, Driver, Limit, ListenError, MachineError, Running, StartConfig, StartError,
+};
 use storage::recovery::Recovered;
 use storage::{StallLimits, Store, StoreConfig};
 
@@ -30,6 +32,7 @@ mod audit_key;
 pub(crate) mod certificates;
 pub(crate) mod cloud;
 pub(crate) mod directory;
+pub(crate) mod driver;
 mod fatal;
 mod first_user;
 mod gateway;
@@ -100,6 +103,8 @@ pub(crate) struct ServeConfig {
     pub(crate) ready_file: Option<PathBuf>,
     /// How long a core polls after its last work before it sleeps.
     pub(crate) busy_poll: Duration,
+    /// The I/O driver; the fastest one that the system allows if `None`.
+    pub(crate) driver: Option<Driver>,
     /// Settings of the core; the cluster id is filled in from the data directory.
     pub(crate) broker: BrokerConfig,
     /// Bounds of a Kafka connection.
@@ -139,6 +144,7 @@ impl Default for ServeConfig {
             pin_cores: false,
             ready_file: None,
             busy_poll: Duration::ZERO,
+            driver: None,
             broker: BrokerConfig::default(),
             kafka: KafkaConfig::default(),
             journal_bytes: 64 << 20,
@@ -213,6 +219,8 @@ pub(crate) struct Serving {
     pub(crate) advertised: Advertised,
     /// Every Kafka listener, the one above first.
     pub(crate) listeners: Vec<Bound>,
+    /// The I/O driver in use.
+    pub(crate) driver: Driver,
 }
 
 /// Runs the broker until a signal asks it to stop; `greet` is called once every core serves.
@@ -322,7 +330,8 @@ fn start(
 ) -> Result<(Broker, Serving), BootError> {
     let state = gateway.map_or_else(Arc::default, |gateway| Arc::clone(gateway.state()));
     let shards = directory.shards();
-    shards::claim(shards)?;
+    let rings = driver::open_rings(config.driver, shards)?;
+    let driver = rings.driver();
     let broker = Arc::new(broker_config(config, directory)?);
     state.begin("recovers the cores", shards);
     let recovered = recovery::recover_all(&config.data_dir, shards, &|| state.finish_part())?;
@@ -340,6 +349,7 @@ fn start(
         port: advertised.port,
         rack: config.rack.clone(),
         shards,
+        has_io_uring: driver == Driver::IoUring,
         is_clean: recovered.iter().all(|core| core.is_clean),
         seed: identity::random_seed().map_err(system("random seed"))?,
         snapshot_entries: raft_host::limits::SNAPSHOT_ENTRIES,
@@ -351,6 +361,7 @@ fn start(
     state.begin("starts the cores", 0);
     let mut cores = shards::start(StartConfig {
         cores: cores(config, &broker, &control, &image, recovered)?,
+        rings,
         listeners,
         data_dir: config.data_dir.clone(),
         image,
@@ -363,7 +374,7 @@ fn start(
     watch_listeners(config, &all, &cores)?;
     // A relative path depends on the working directory, which readers of the value do not know.
     let data = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
-    tracing::info!(kafka = %bound, cores = shards, data = %data.display(), "serving");
+    tracing::info!(kafka = %bound, cores = shards, driver = driver.name(), data = %data.display(), "serving");
     if let Some(gateway) = gateway {
         let guest = cores.take_guest().and_then(gateway::guest);
         let serving = ::gateway::Serving {
@@ -371,6 +382,7 @@ fn start(
             cluster: directory.cluster_id(),
             kafka: advertised.to_string(),
             data_dir: data,
+            driver: driver.name(),
             cores: cores.meters().to_vec(),
         };
         gateway.state().serve(serving, guest);
@@ -380,6 +392,7 @@ fn start(
         http: gateway.map(Gateway::address),
         advertised,
         listeners: all,
+        driver,
     };
     Ok((Broker { control, cores }, serving))
 }

@@ -6,28 +6,22 @@
 //! gone.
 //! Source: docs/design/runtime.md#memory, docs/design/runtime.md#threads.
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use broker::CorePort;
 use broker::metadata::Image;
 use crossbeam_channel::Sender;
-use glommio::{LocalExecutor, LocalExecutorBuilder, Placement};
 use model::fatal::{Fatal, Reason};
 use model::ids::MetaIndex;
 
 use crate::boot::boot;
 use crate::mailbox::{Mail, Mailbox, Port, mailbox};
+use crate::runtime::Runtime;
 use crate::service::Service;
 use crate::settings::{ControlConfig, ControlError, FatalFn};
 use crate::voter::Voter;
-
-/// Bytes of I/O memory of the executor, which pins them three times: its files go through a helper thread, so
-/// that the least it takes is plenty, and the usual memlock limit of 8 MiB suffices.
-const IO_MEMORY_BYTES: usize = 64 * 1024;
-
-/// Entries of its rings: it polls one descriptor and waits for one helper.
-const RING_DEPTH: usize = 32;
 
 /// The running control core. Dropping it stops it as [`ControlHandle::shutdown`] does.
 #[derive(Debug)]
@@ -105,9 +99,14 @@ type Started = Sender<Result<Arc<Image>, ControlError>>;
 /// The thread.
 fn run(config: &ControlConfig, mailbox: Mailbox, started: &Started) {
     let _guard = PanicGuard(Arc::clone(&config.on_fatal));
-    let outcome = executor().and_then(|executor| {
-        let voter = Voter::open(config)?;
-        executor.run(live(config, voter, mailbox, started));
+    let runtime = match config.has_io_uring {
+        true => Runtime::prefer_glommio(),
+        false => Runtime::on_threads(),
+    };
+    let runtime = runtime.map_err(|error| system("helper thread of the control core", error));
+    let outcome = runtime.map(Rc::new).and_then(|runtime| {
+        let voter = Voter::open(config, Rc::clone(&runtime))?;
+        runtime.run(live(config, voter, mailbox, started));
         Ok(())
     });
     match outcome {
@@ -128,15 +127,6 @@ async fn live(config: &ControlConfig, mut voter: Voter, mailbox: Mailbox, starte
         tracing::error!(reason = ?fatal.reason, detail = fatal.detail, "the control core cannot go on");
         (config.on_fatal)(&fatal);
     }
-}
-
-fn executor() -> Result<LocalExecutor, ControlError> {
-    LocalExecutorBuilder::new(Placement::Unbound)
-        .name("control")
-        .io_memory(IO_MEMORY_BYTES)
-        .ring_depth(RING_DEPTH)
-        .make()
-        .map_err(|error| system("io_uring executor of the control core", error.into()))
 }
 
 fn system(what: &'static str, source: std::io::Error) -> ControlError {

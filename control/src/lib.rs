@@ -1,6 +1,6 @@
 //! The shell of the control core.
 //!
-//! Owns: one thread with a glommio executor that runs Raft over its files, applies what commits, and tells
+//! Owns: one thread that runs Raft over its files, applies what commits, and tells
 //! the data cores.
 //! Never: runs on a data core; decides what metadata means, `broker::metadata` does.
 //! Invariants: deltas reach every core in index order, each once, none lost between start and attach; a
@@ -12,6 +12,7 @@ mod check;
 mod directory;
 mod handle;
 mod mailbox;
+mod runtime;
 mod service;
 mod settings;
 mod voter;
@@ -22,5 +23,9 @@ pub use handle::{ControlHandle, start};
 pub use mailbox::Port;
 pub use settings::{ControlConfig, ControlError, FatalFn, FirstUserFn, ImageFn};
 
+#[cfg(test)]
+#[macro_use]
+#[path = "../../shards/src/on_both_drivers.rs"]
+mod on_both_drivers;
 #[cfg(test)]
 mod tests;

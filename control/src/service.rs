@@ -6,23 +6,18 @@
 //! Source: docs/design/metadata.md#state-machine, docs/design/runtime.md#threads.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::future::{Future, poll_fn};
-use std::os::fd::OwnedFd;
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
 
 use api::error::MetadataError;
 use broker::metadata::codec::encode_command;
 use broker::{CoreMessage, CorePort, Proposal, Wish};
-use glommio::io::{PollState, PollableFd};
-use glommio::timer::Timer;
 use model::fatal::{Fatal, Reason};
 use model::ids::{MetaIndex, ShardId};
 
 use crate::mailbox::{MAIL_MAX, Mail, Mailbox};
 use crate::settings::ImageFn;
 use crate::voter::{Progress, Voter};
+use crate::waiting::Retry;
 
 /// Proposals that are not answered yet; more are refused.
 const PROPOSALS_MAX: usize = 4_096;
@@ -82,14 +77,12 @@ impl Service {
 
     /// Serves until told to stop.
     pub(crate) async fn serve(mut self) -> Result<(), Fatal> {
-        let event = self
-            .mailbox
-            .event()
-            .map_err(|error| broken(error.to_string()))?;
-        let event = PollableFd::new(event).map_err(|error| broken(error.to_string()))?;
+        let event = self.mailbox.event().map_err(broken)?;
+        let event = self.voter.runtime().register_event(event).map_err(broken)?;
         loop {
             if self.mailbox.is_empty() {
-                self.wait(&event).await?;
+                let timeout = self.voter.next_retry().map(Retry::left);
+                event.wait(timeout).await.map_err(broken)?;
             }
             self.mailbox.reset();
             let course = self.take_mail();
@@ -100,21 +93,6 @@ impl Service {
                 return Ok(());
             }
         }
-    }
-
-    /// Until there is news, or something that found no room is tried again.
-    async fn wait(&self, event: &PollableFd<OwnedFd>) -> Result<(), Fatal> {
-        let Some(retry) = self.voter.next_retry() else {
-            let news = event.readable().await;
-            return news.map_err(|error| broken(error.to_string()));
-        };
-        let mut due = pin!(Timer::new(retry.left()));
-        let mut state = PollState::default();
-        let either = poll_fn(|context| match event.poll_readable(context, &mut state) {
-            Poll::Ready(news) => Poll::Ready(news),
-            Poll::Pending => due.as_mut().poll(context).map(|_| Ok(())),
-        });
-        either.await.map_err(|error| broken(error.to_string()))
     }
 
     fn take_mail(&mut self) -> Course {
@@ -245,6 +223,6 @@ impl Service {
     }
 }
 
-fn broken(detail: String) -> Fatal {
-    Fatal::new(Reason::RingFailed, detail)
+fn broken(error: std::io::Error) -> Fatal {
+    Fatal::new(Reason::RingFailed, error.to_string())
 }

@@ -41,6 +41,8 @@ pub struct ControlConfig {
     pub rack: Option<String>,
     /// Data cores that will be attached.
     pub shards: u16,
+    /// Whether the data cores use io_uring. If not, the control core does not try it either.
+    pub has_io_uring: bool,
     /// Whether every store of this broker was stopped in order last time. If not, leader epochs rise.
     pub is_clean: bool,
     /// Differs per start.

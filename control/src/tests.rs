@@ -33,6 +33,12 @@ const SHARDS: u16 = 2;
 
 type Answer = (u64, Result<MetadataResult, MetadataError>);
 
+#[derive(Clone, Copy)]
+enum Driver {
+    IoUring,
+    Epoll,
+}
+
 struct FakeCore(Sender<CoreMessage>);
 
 impl CorePort for FakeCore {
@@ -41,7 +47,7 @@ impl CorePort for FakeCore {
     }
 }
 
-fn config(data_dir: &Path, seed: u64) -> ControlConfig {
+fn config(driver: Driver, data_dir: &Path, seed: u64) -> ControlConfig {
     ControlConfig {
         data_dir: data_dir.to_owned(),
         broker: Arc::new(BrokerConfig {
@@ -54,6 +60,7 @@ fn config(data_dir: &Path, seed: u64) -> ControlConfig {
         rack: None,
         shards: SHARDS,
         is_clean: true,
+        has_io_uring: matches!(driver, Driver::IoUring),
         seed,
         snapshot_entries: 10_000,
         stall_fence: PATIENCE,
@@ -225,10 +232,9 @@ fn refusal(config: ControlConfig) -> ControlError {
     start(config).err().unwrap()
 }
 
-#[test]
-fn a_first_start_registers_the_broker_and_makes_the_offsets_topic() {
+fn a_first_start_registers_the_broker_and_makes_the_offsets_topic(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
-    let world = World::start(config(dir.path(), 1));
+    let world = World::start(config(driver, dir.path(), 1));
     let endpoint = BrokerEndpoint {
         id: BrokerId::new(1),
         host: "localhost".to_owned(),
@@ -243,10 +249,9 @@ fn a_first_start_registers_the_broker_and_makes_the_offsets_topic() {
     world.handle.shutdown();
 }
 
-#[test]
-fn a_proposal_is_answered_only_after_every_core_applied_it() {
+fn a_proposal_is_answered_only_after_every_core_applied_it(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
-    let mut world = World::start(config(dir.path(), 1));
+    let mut world = World::start(config(driver, dir.path(), 1));
     let id = world.propose(topic("orders", 7));
     let (image, changes) = world.apply(1);
     assert_eq!(
@@ -264,10 +269,9 @@ fn a_proposal_is_answered_only_after_every_core_applied_it() {
     assert_eq!(result, Ok(MetadataResult::Each(vec![Ok(())])));
 }
 
-#[test]
-fn the_quorum_is_one_voter_that_has_everything() {
+fn the_quorum_is_one_voter_that_has_everything(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
-    let mut world = World::start(config(dir.path(), 1));
+    let mut world = World::start(config(driver, dir.path(), 1));
     world.ask_quorum();
     let before = world.quorum();
     world.commit(topic("orders", 7));
@@ -282,10 +286,9 @@ fn the_quorum_is_one_voter_that_has_everything() {
     assert_eq!((after.voters, after.observers), (vec![own], Vec::new()));
 }
 
-#[test]
-fn what_changes_nothing_is_answered_without_a_delta() {
+fn what_changes_nothing_is_answered_without_a_delta(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
-    let mut world = World::start(config(dir.path(), 1));
+    let mut world = World::start(config(driver, dir.path(), 1));
     world.commit(topic("a", 1));
     let id = world.propose(topic("a", 2));
     let (answered, result) = world.answer();
@@ -298,13 +301,12 @@ fn what_changes_nothing_is_answered_without_a_delta() {
     ));
 }
 
-#[test]
-fn others_hear_of_every_image_from_the_first_one_on() {
+fn others_hear_of_every_image_from_the_first_one_on(driver: Driver) {
     let dir = TempDir::new().unwrap();
     let (heard, hears) = unbounded();
     let config = ControlConfig {
         on_image: Arc::new(move |image| heard.send(Arc::clone(image)).unwrap()),
-        ..config(dir.path(), 1)
+        ..config(driver, dir.path(), 1)
     };
     let mut world = World::start(config);
     let first = hears.recv_timeout(PATIENCE).unwrap();
@@ -315,10 +317,9 @@ fn others_hear_of_every_image_from_the_first_one_on() {
     assert!(next.index() > first.index());
 }
 
-#[test]
-fn changes_between_start_and_attach_are_not_lost() {
+fn changes_between_start_and_attach_are_not_lost(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
-    let mut world = World::detached(config(dir.path(), 1));
+    let mut world = World::detached(config(driver, dir.path(), 1));
     world.propose(topic("early", 3));
     world.attach();
     for shard in 0..SHARDS {
@@ -330,19 +331,17 @@ fn changes_between_start_and_attach_are_not_lost() {
     assert_eq!(world.answer().1, Ok(MetadataResult::Each(vec![Ok(())])));
 }
 
-#[test]
-fn who_asks_for_the_quorum_before_the_cores_are_attached_is_answered_then() {
+fn who_asks_for_the_quorum_before_the_cores_are_attached_is_answered_then(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
-    let mut world = World::detached(config(dir.path(), 1));
+    let mut world = World::detached(config(driver, dir.path(), 1));
     world.ask_quorum();
     world.attach();
     assert_eq!(world.quorum().leader, Some(BrokerId::new(1)));
 }
 
-#[test]
-fn many_proposals_at_once_are_all_answered_in_order() {
+fn many_proposals_at_once_are_all_answered_in_order(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
-    let mut world = World::start(config(dir.path(), 1));
+    let mut world = World::start(config(driver, dir.path(), 1));
     for number in 1..=100 {
         world.propose(topic(&format!("t{number}"), number));
     }
@@ -372,28 +371,26 @@ fn many_proposals_at_once_are_all_answered_in_order() {
     }
 }
 
-#[test]
-fn a_restart_after_an_orderly_stop_sees_everything() {
+fn a_restart_after_an_orderly_stop_sees_everything(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
-    let mut world = World::start(config(dir.path(), 1));
+    let mut world = World::start(config(driver, dir.path(), 1));
     world.commit(topic("kept", 7));
     world.handle.shutdown();
-    let world = World::start(config(dir.path(), 2));
+    let world = World::start(config(driver, dir.path(), 2));
     let kept = world.image.topic_by_name("kept").unwrap();
     assert_eq!(kept.partitions[0].leader_epoch.get(), 0);
     let offsets = world.image.topic_by_name(OFFSETS_TOPIC).unwrap();
     assert_eq!(offsets.partitions.len(), 4);
 }
 
-#[test]
-fn a_restart_after_a_kill_sees_everything_that_was_answered() {
+fn a_restart_after_a_kill_sees_everything_that_was_answered(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
-    let mut world = World::start(config(dir.path(), 1));
+    let mut world = World::start(config(driver, dir.path(), 1));
     world.commit(topic("kept", 7));
     let copied = copy(dir.path());
     let killed = ControlConfig {
         is_clean: false,
-        ..config(copied.path(), 2)
+        ..config(driver, copied.path(), 2)
     };
     let again = World::start(killed);
     let kept = again.image.topic_by_name("kept").unwrap();
@@ -401,12 +398,11 @@ fn a_restart_after_a_kill_sees_everything_that_was_answered() {
     drop(world.handle);
 }
 
-#[test]
-fn snapshots_replace_the_log_and_are_read_back() {
+fn snapshots_replace_the_log_and_are_read_back(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
     let short = |seed| ControlConfig {
         snapshot_entries: 5,
-        ..config(dir.path(), seed)
+        ..config(driver, dir.path(), seed)
     };
     let mut world = World::start(short(1));
     for number in 1..=40 {
@@ -428,11 +424,12 @@ fn snapshots_replace_the_log_and_are_read_back() {
     assert_eq!(world.image.topic_count(), 41);
 }
 
-#[test]
-fn the_directory_of_another_cluster_is_refused() {
+fn the_directory_of_another_cluster_is_refused(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
-    World::start(config(dir.path(), 1)).handle.shutdown();
-    let mut other = config(dir.path(), 2);
+    World::start(config(driver, dir.path(), 1))
+        .handle
+        .shutdown();
+    let mut other = config(driver, dir.path(), 2);
     other.broker = Arc::new(BrokerConfig {
         cluster_id: "other".to_owned(),
         ..BrokerConfig::default()
@@ -444,10 +441,9 @@ fn the_directory_of_another_cluster_is_refused() {
     ));
 }
 
-#[test]
-fn a_damaged_log_stops_the_start() {
+fn a_damaged_log_stops_the_start(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
-    let mut world = World::start(config(dir.path(), 1));
+    let mut world = World::start(config(driver, dir.path(), 1));
     world.commit(topic("a", 1));
     world.handle.shutdown();
     let log = dir.path().join("raft/log-0000000000000001");
@@ -455,27 +451,25 @@ fn a_damaged_log_stops_the_start() {
     let last = bytes.iter().rposition(|byte| *byte != 0).unwrap();
     bytes[last] ^= 1;
     fs::write(&log, bytes).unwrap();
-    let refused = refusal(config(dir.path(), 2));
+    let refused = refusal(config(driver, dir.path(), 2));
     assert!(
         matches!(refused, ControlError::Restore(RestoreError::Log(_))),
         "{refused}"
     );
 }
 
-#[test]
-fn a_port_that_cannot_be_advertised_is_refused_at_start() {
+fn a_port_that_cannot_be_advertised_is_refused_at_start(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
     let wrong = ControlConfig {
         host: "h".repeat(5_000),
-        ..config(dir.path(), 1)
+        ..config(driver, dir.path(), 1)
     };
     assert!(matches!(refusal(wrong), ControlError::Refused { .. }));
 }
 
-#[test]
-fn a_command_over_a_bound_is_refused_and_nothing_else_happens() {
+fn a_command_over_a_bound_is_refused_and_nothing_else_happens(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
-    let mut world = World::start(config(dir.path(), 1));
+    let mut world = World::start(config(driver, dir.path(), 1));
     let value = Some("x".repeat(100_000));
     let change = ConfigChange {
         resource: ConfigResource::Topic(OFFSETS_TOPIC.to_owned()),
@@ -488,11 +482,10 @@ fn a_command_over_a_bound_is_refused_and_nothing_else_happens() {
     world.commit(topic("still-works", 1));
 }
 
-#[test]
-fn a_failed_write_is_fatal_and_nothing_is_answered_after_it() {
+fn a_failed_write_is_fatal_and_nothing_is_answered_after_it(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
     let (fatal, fatals) = unbounded();
-    let mut broken = config(dir.path(), 1);
+    let mut broken = config(driver, dir.path(), 1);
     broken.snapshot_entries = 8;
     broken.on_fatal = Arc::new(move |reason: &Fatal| fatal.send(reason.clone()).unwrap());
     let mut world = World::start(broken);
@@ -509,10 +502,9 @@ fn a_failed_write_is_fatal_and_nothing_is_answered_after_it() {
     assert!(answered.count() < 20);
 }
 
-#[test]
-fn a_full_device_refuses_changes_until_there_is_room_and_takes_them_then() {
+fn a_full_device_refuses_changes_until_there_is_room_and_takes_them_then(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
-    let mut world = World::start(config(dir.path(), 1));
+    let mut world = World::start(config(driver, dir.path(), 1));
     fs::write(dir.path().join(FULL), b"").unwrap();
     let first = world.propose_until_stuck();
     fs::remove_file(dir.path().join(FULL)).unwrap();
@@ -524,39 +516,36 @@ fn a_full_device_refuses_changes_until_there_is_room_and_takes_them_then() {
     }
     world.commit(topic("after", 1));
     world.handle.shutdown();
-    let world = World::start(config(dir.path(), 2));
+    let world = World::start(config(driver, dir.path(), 2));
     assert!(world.image.topic_by_name("after").is_some());
 }
 
-#[test]
-fn a_stop_does_not_wait_for_room_and_a_start_without_room_says_so() {
+fn a_stop_does_not_wait_for_room_and_a_start_without_room_says_so(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
-    let mut world = World::start(config(dir.path(), 1));
+    let mut world = World::start(config(driver, dir.path(), 1));
     world.commit(topic("before", 1));
     fs::write(dir.path().join(FULL), b"").unwrap();
     world.propose_until_stuck();
     world.handle.shutdown();
-    let said = refusal(config(dir.path(), 2));
+    let said = refusal(config(driver, dir.path(), 2));
     assert!(said.is_no_room(), "{said}");
     fs::remove_file(dir.path().join(FULL)).unwrap();
-    let world = World::start(config(dir.path(), 3));
+    let world = World::start(config(driver, dir.path(), 3));
     assert!(world.image.topic_by_name("before").is_some());
 }
 
-#[test]
-fn a_first_start_without_room_leaves_a_directory_in_which_the_next_one_succeeds() {
+fn a_first_start_without_room_leaves_a_directory_in_which_the_next_one_succeeds(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join(FULL), b"").unwrap();
-    let said = refusal(config(dir.path(), 1));
+    let said = refusal(config(driver, dir.path(), 1));
     assert!(said.is_no_room(), "{said}");
     fs::remove_file(dir.path().join(FULL)).unwrap();
-    World::start(config(dir.path(), 2)).commit(topic("works", 1));
+    World::start(config(driver, dir.path(), 2)).commit(topic("works", 1));
 }
 
-#[test]
-fn changes_go_on_while_a_snapshot_finds_no_room_and_it_is_written_later() {
+fn changes_go_on_while_a_snapshot_finds_no_room_and_it_is_written_later(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
-    let mut short = config(dir.path(), 1);
+    let mut short = config(driver, dir.path(), 1);
     short.snapshot_entries = 5;
     let mut world = World::start(short);
     let count = |dir: &TempDir| {
@@ -584,12 +573,11 @@ fn changes_go_on_while_a_snapshot_finds_no_room_and_it_is_written_later() {
     assert!(count(&dir) > before);
 }
 
-#[test]
-fn a_write_that_does_not_come_back_is_fatal() {
+fn a_write_that_does_not_come_back_is_fatal(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
     let (fatal, fatals) = unbounded();
     let (stuck, release) = (dir.path().join(STUCK), dir.path().join(STUCK));
-    let mut stalling = config(dir.path(), 1);
+    let mut stalling = config(driver, dir.path(), 1);
     stalling.snapshot_entries = 8;
     stalling.stall_fence = SHORT;
     stalling.on_fatal = Arc::new(move |reason: &Fatal| {
@@ -632,3 +620,27 @@ fn what_all_cores_applied_is_the_least_of_them() {
     port.applied(ShardId::new(1), MetaIndex::new(2));
     assert_eq!(mailbox.applied_by_all(), MetaIndex::new(3));
 }
+
+on_both_drivers!(
+    a_first_start_registers_the_broker_and_makes_the_offsets_topic,
+    a_proposal_is_answered_only_after_every_core_applied_it,
+    the_quorum_is_one_voter_that_has_everything,
+    what_changes_nothing_is_answered_without_a_delta,
+    others_hear_of_every_image_from_the_first_one_on,
+    changes_between_start_and_attach_are_not_lost,
+    who_asks_for_the_quorum_before_the_cores_are_attached_is_answered_then,
+    many_proposals_at_once_are_all_answered_in_order,
+    a_restart_after_an_orderly_stop_sees_everything,
+    a_restart_after_a_kill_sees_everything_that_was_answered,
+    snapshots_replace_the_log_and_are_read_back,
+    the_directory_of_another_cluster_is_refused,
+    a_damaged_log_stops_the_start,
+    a_port_that_cannot_be_advertised_is_refused_at_start,
+    a_command_over_a_bound_is_refused_and_nothing_else_happens,
+    a_failed_write_is_fatal_and_nothing_is_answered_after_it,
+    a_full_device_refuses_changes_until_there_is_room_and_takes_them_then,
+    a_stop_does_not_wait_for_room_and_a_start_without_room_says_so,
+    a_first_start_without_room_leaves_a_directory_in_which_the_next_one_succeeds,
+    changes_go_on_while_a_snapshot_finds_no_room_and_it_is_written_later,
+    a_write_that_does_not_come_back_is_fatal,
+);

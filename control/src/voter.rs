@@ -6,17 +6,14 @@
 //! waits, and nothing is proposed meanwhile.
 //! Source: docs/design/metadata.md#raft, docs/design/storage.md#disk-failures.
 
-use std::future::{Future, poll_fn};
-use std::pin::{Pin, pin};
+use std::rc::Rc;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use api::cluster::{QuorumMember, QuorumView};
 use broker::metadata::codec::{decode_command, decode_image, encode_image};
 use broker::metadata::{Change, Image, MetadataCommand, MetadataResult, StateMachine};
 use bytes::Bytes;
-use glommio::timer::Timer;
 use model::fatal::{Fatal, Reason};
 use model::ids::{BrokerId, MetaIndex};
 use raft_host::hard_state::Identity;
@@ -27,6 +24,7 @@ use raft_host::{
 };
 
 use crate::directory::{Carried, RaftDirectory};
+use crate::runtime::{Runtime, Work};
 use crate::settings::{ControlConfig, ControlError};
 use crate::waiting::{Retry, Stuck};
 
@@ -48,6 +46,7 @@ pub(crate) struct Progress {
 
 #[derive(Debug)]
 pub(crate) struct Voter {
+    runtime: Rc<Runtime>,
     host: RaftHost,
     /// Away while a write is under way on the helper thread.
     directory: Option<RaftDirectory>,
@@ -61,7 +60,7 @@ pub(crate) struct Voter {
 
 impl Voter {
     /// Opens the directory, judges what is in it, loads the snapshot. Blocks.
-    pub(crate) fn open(config: &ControlConfig) -> Result<Self, ControlError> {
+    pub(crate) fn open(config: &ControlConfig, runtime: Rc<Runtime>) -> Result<Self, ControlError> {
         let identity = identity(config);
         let first = bootstrap(&identity, &[identity.node]);
         let mut directory = RaftDirectory::open(&config.data_dir, &first)?;
@@ -84,6 +83,7 @@ impl Voter {
         let host = RaftHost::new(host_config, &restored)
             .map_err(|error| ControlError::Config(error.to_string()))?;
         Ok(Self {
+            runtime,
             host,
             directory: Some(directory),
             image: Arc::new(image),
@@ -91,6 +91,10 @@ impl Voter {
             stuck: None,
             stuck_snapshot: None,
         })
+    }
+
+    pub(crate) fn runtime(&self) -> &Runtime {
+        &self.runtime
     }
 
     pub(crate) fn image(&self) -> &Arc<Image> {
@@ -246,17 +250,16 @@ impl Voter {
     }
 
     /// Waits for a write. One that does not come back is as bad as one that fails: nobody knows what the device holds.
-    async fn in_time<T>(&self, work: impl Future<Output = T>) -> Result<T, Fatal> {
-        let mut work = pin!(work);
+    async fn in_time<T>(&self, mut work: Work<T>) -> Result<T, Fatal> {
         let warning = STALL_WARNING.min(self.stall_fence);
-        if let Some(done) = within(warning, work.as_mut()).await {
+        if let Some(done) = work.wait(warning).await {
             return Ok(done);
         }
         tracing::warn!(
             "the disk stalls: a write of the metadata log does not come back; check the device"
         );
         let rest = self.stall_fence.saturating_sub(warning);
-        let Some(done) = within(rest, work.as_mut()).await else {
+        let Some(done) = work.wait(rest).await else {
             let waited = self.stall_fence;
             let what = format!(
                 "a write of the metadata log has not come back for {waited:?}; the device stalls"
@@ -276,7 +279,7 @@ impl Voter {
         let Some(mut directory) = self.directory.take() else {
             return Ok(None);
         };
-        let work = glommio::executor().spawn_blocking(move || {
+        let work = self.runtime.spawn_blocking(move || {
             let outcome = directory.exec_all(&writes);
             (directory, writes, outcome)
         });
@@ -291,16 +294,6 @@ impl Voter {
             }
         }
     }
-}
-
-/// What `work` gives, unless it takes longer.
-async fn within<T>(time: Duration, mut work: Pin<&mut impl Future<Output = T>>) -> Option<T> {
-    let mut timer = pin!(Timer::new(time));
-    poll_fn(|context| match work.as_mut().poll(context) {
-        Poll::Ready(done) => Poll::Ready(Some(done)),
-        Poll::Pending => timer.as_mut().poll(context).map(|_| None),
-    })
-    .await
 }
 
 /// Raft ids start at one and broker ids at zero.

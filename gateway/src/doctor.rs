@@ -61,7 +61,12 @@ pub(crate) async fn bundle(ask: Ask) -> Result<Answer, Problem> {
     let checks = health::ready(&desk.state, &desk.limits);
     process::look(&desk.process, desk.state.phase(), &*desk.operator);
     let families = metrics::gather(desk.meters(), &desk.process);
-    let metrics = metrics::write((&families, &[]), desk.version, metrics::Form::Prometheus);
+    let metrics = metrics::write(
+        (&families, &[]),
+        desk.version,
+        desk.state.driver(),
+        metrics::Form::Prometheus,
+    );
     let events = {
         let mut events = desk.events.borrow_mut();
         events.keep(desk.operator.take_events());

@@ -375,7 +375,12 @@ async fn scrape(ask: Ask) -> Result<Answer, Problem> {
         metrics::survey(&ask.visitor.filter(tables), &ask.visitor.topics())
     });
     let form = Form::of(&ask.accept);
-    let page = metrics::write((&families, &listed), desk.version, form);
+    let page = metrics::write(
+        (&families, &listed),
+        desk.version,
+        desk.state.driver(),
+        form,
+    );
     Ok(Answer::new(form.name(), page))
 }
 

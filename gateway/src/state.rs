@@ -39,6 +39,8 @@ pub struct Serving {
     pub kafka: String,
     /// Where all data are.
     pub data_dir: PathBuf,
+    /// The name of the I/O driver.
+    pub driver: &'static str,
     /// The cells of each core, in shard order.
     pub cores: Vec<CoreMeters>,
 }
@@ -145,6 +147,11 @@ impl State {
     /// `None` until it serves.
     pub(crate) fn serving(&self) -> Option<&Serving> {
         self.serving.get()
+    }
+
+    /// The name of the I/O driver, once the cores run.
+    pub(crate) fn driver(&self) -> Option<&'static str> {
+        self.serving().map(|serving| serving.driver)
     }
 
     /// Takes the only guest handle.

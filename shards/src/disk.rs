@@ -30,7 +30,7 @@ pub use lock::{DirectoryLock, LockError};
 
 use crate::buffer::{AlignedBuffer, Pool};
 use crate::mailbox::{FileDone, MailSlot};
-use crate::ring::operation::PartialRead;
+use crate::ring::operation::{DurableWrite, PartialRead};
 use crate::ring::{Operation, Ring};
 use files::{FileRequest, FileThread, Target};
 
@@ -115,14 +115,14 @@ impl DirectDisk {
                 let mut buffer = self.pool.take_for_write(len as usize);
                 buffer.gather(&pieces, len as usize);
                 self.writes_out += 1;
-                ring.start(Operation::Write {
+                ring.start(Operation::Write(DurableWrite {
                     id,
                     file,
                     buffer,
                     len,
                     position,
                     started: now,
-                })
+                }))
             }
             Io::Read {
                 id,

@@ -7,6 +7,10 @@
 //! Source: docs/design/runtime.md#threads, docs/design/runtime.md#contracts, ARCHITECTURE.md#produce;
 //! docs/design/runtime.md#the-pump; ADR-0001, ADR-0002, ADR-0009.
 
+#[cfg(test)]
+#[macro_use]
+mod on_both_drivers;
+
 mod buffer;
 mod clock;
 pub mod disk;
@@ -25,10 +29,10 @@ mod watchdog;
 pub use clock::read_wall;
 pub use disk::fs::open_for_check;
 pub use guest::Guest;
-pub use machine::{Limit, MachineError, claim};
+pub use machine::{Limit, MachineError, claim_open_files};
 pub use net::farewell::shut_sockets_down;
 pub use net::listener::{Door, ListenError, Listeners};
 pub use pump::{Machine, Report};
-pub use ring::probe_ring;
+pub use ring::{Driver, Rings};
 pub use start::{Birth, BirthFn, CoreConfig, Running, StartConfig, StartError, start};
 pub use watchdog::FatalFn;

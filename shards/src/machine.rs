@@ -1,13 +1,12 @@
 //! What this process may have of the machine.
 //!
-//! Owns: the limits a broker needs, raised as far as the process may; whether io_uring is allowed.
+//! Owns: the limits a broker needs, raised as far as the process may.
 //! Never: goes by what a later failure looks like: what is lacking is found out before anything is started.
 //! Invariants: an error names what there is and what is needed.
 //! Source: getrlimit(2), io_uring_setup(2); docs/design/storage.md#layout (open files).
 
 use std::io;
 
-use io_uring::IoUring;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Memory that a process must be allowed to lock, bytes: what the executor of the control core asks for.
@@ -23,7 +22,7 @@ const FILES_OF_CORE_MIN: u64 = 64;
 #[derive(Debug, thiserror::Error)]
 pub enum MachineError {
     /// Rings and their buffers are locked memory.
-    #[error("this process may lock {} bytes of memory and needs {}", .0.allowed, .0.needed)]
+    #[error("this process may lock {} bytes of memory, and io_uring needs {}", .0.allowed, .0.needed)]
     LockedMemory(Limit),
     /// Every connection and every open segment is one.
     #[error("this process may have {} open files and needs {} at least", .0.allowed, .0.needed)]
@@ -73,31 +72,30 @@ impl Limit {
     }
 }
 
-/// Takes what the process may have, and checks that it suffices for `cores` data cores.
+/// Raises the limit on open files and checks that it suffices for `cores` data cores.
 ///
 /// # Errors
 /// It does not.
-pub fn claim(cores: u16) -> Result<(), MachineError> {
-    let memory = Limit::of_locked_memory();
-    if !memory.suffices() {
-        return Err(MachineError::LockedMemory(memory));
+pub fn claim_open_files(cores: u16) -> Result<(), MachineError> {
+    // The usual soft limit of 1024 is meant for programs that use `select`.
+    raise_limit(Resource::Nofile, Limit::of_open_files(cores)).map_err(MachineError::OpenFiles)
+}
+
+/// Raises the limit on locked memory and checks that it suffices for io_uring.
+pub(crate) fn claim_locked_memory() -> Result<(), MachineError> {
+    raise_limit(Resource::Memlock, Limit::of_locked_memory()).map_err(MachineError::LockedMemory)
+}
+
+fn raise_limit(resource: Resource, limit: Limit) -> Result<(), Limit> {
+    let maximum = getrlimit(resource).maximum;
+    let raised = Rlimit {
+        current: maximum,
+        maximum,
+    };
+    if let Err(error) = setrlimit(resource, raised) {
+        tracing::warn!(?resource, %error, "a limit stays as it is");
     }
-    let files = Limit::of_open_files(cores);
-    if !files.suffices() {
-        return Err(MachineError::OpenFiles(files));
-    }
-    // Connections and segments need descriptors; the usual soft limit of 1024 is for programs that use `select`.
-    for resource in [Resource::Memlock, Resource::Nofile] {
-        let maximum = getrlimit(resource).maximum;
-        let raised = Rlimit {
-            current: maximum,
-            maximum,
-        };
-        if let Err(error) = setrlimit(resource, raised) {
-            tracing::warn!(?resource, %error, "a limit stays as it is");
-        }
-    }
-    IoUring::new(1).map(drop).map_err(MachineError::Ring)
+    if limit.suffices() { Ok(()) } else { Err(limit) }
 }
 
 /// What the process may raise its limit to.

@@ -1,286 +1,156 @@
-//! One io_uring ring per core behind a safe surface.
+//! The I/O queue of one core: operations go in, completions come out, through one of two drivers.
 //!
-//! Owns: every descriptor and buffer of an operation from submission to its last completion.
-//! Never: retries, interprets a result, or lets the kernel see memory that somebody else may free.
-//! Invariants: a slot is reused only after its final completion; dropping the ring cancels and waits,
-//! and leaks what the kernel does not give back.
-//! Source: ADR-0002, docs/design/runtime.md#the-pump.
+//! Owns: every descriptor and buffer of an operation from its start to its completion.
+//! Never: retries a failed operation or interprets a result.
+//! Invariants: both drivers give the same completions; a write completes only when it is durable; operations complete
+//! in any order.
+//! Source: ADR-0002, ADR-0028.
 
-use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
+use std::io;
+use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-use io_uring::{IoUring, cqueue, opcode, squeue, types};
-use model::fatal::{Fatal, Reason};
+use model::fatal::Fatal;
 
+mod choice;
+mod epoll;
 pub(crate) mod operation;
 #[cfg(test)]
 mod tests;
+mod uring;
 
+pub(crate) use choice::Reserved;
+pub use choice::{Driver, Rings};
+use epoll::Epoll;
 pub(crate) use operation::{Completed, Message, Operation};
+use uring::Uring;
 
-/// Submission entries: more are submitted at once when they are full. 64 bytes each.
-const SUBMISSIONS: u32 = 256;
-/// Completion entries, 16 bytes each: 64 KiB per core, so that some cores fit 8 MiB of locked memory.
-const COMPLETIONS: u32 = 4096;
-/// Marks completions that a peer's wake-up posted.
-const WOKEN: u64 = u64::MAX;
-/// Marks completions of cancel requests.
-const CANCELLED: u64 = u64::MAX - 1;
-/// Waits while the ring is dropped; beyond it, operations are leaked.
-const DROP_WAITS_MAX: u32 = 64;
-
-/// A ring and the operations the kernel has.
-pub(crate) struct Ring {
-    ring: IoUring,
-    slots: Vec<Option<Operation>>,
-    free: Vec<u32>,
-    in_flight: usize,
+/// The operations of one thread.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a core has one ring, and a box would cost the fast driver an indirection"
+)]
+pub(crate) enum Ring {
+    /// The kernel carries the operations out.
+    IoUring(Uring),
+    /// This thread serves the sockets, and worker threads serve the files.
+    Epoll(Box<Epoll>),
 }
 
 impl std::fmt::Debug for Ring {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Ring")
-            .field("in_flight", &self.in_flight)
-            .finish_non_exhaustive()
+        f.write_str(match self {
+            Self::IoUring(_) => "Ring::IoUring",
+            Self::Epoll(_) => "Ring::Epoll",
+        })
     }
 }
 
 impl Ring {
-    /// Makes the ring. Must be called on the thread that will use it: it is the ring's single issuer.
-    ///
-    /// Falls back to fewer features on old kernels, and says so: a plain ring halves throughput.
+    /// Makes a ring for the calling thread.
     ///
     /// # Errors
-    /// The kernel has no usable io_uring, or memory must not be locked.
-    pub(crate) fn new() -> std::io::Result<Self> {
-        let deferred = IoUring::builder()
-            .setup_single_issuer()
-            .setup_defer_taskrun()
-            .setup_taskrun_flag()
-            .setup_submit_all()
-            .setup_cqsize(COMPLETIONS)
-            .dontfork()
-            .build(SUBMISSIONS);
-        let ring = match deferred {
-            // A flag this kernel does not know. Any other refusal would be the same with fewer flags.
-            Err(first) if first.raw_os_error() == Some(libc::EINVAL) => Self::with_less(&first)?,
-            made => made?,
-        };
-        if !ring.params().is_feature_ext_arg() || !ring.params().is_feature_nodrop() {
-            return Err(std::io::Error::other(
-                "io_uring of this kernel is too old (needs 5.15)",
-            ));
+    /// The system refuses the driver or lacks a resource.
+    pub(crate) fn new(driver: Driver) -> io::Result<Self> {
+        Self::enable(match driver {
+            Driver::IoUring => Reserved::IoUring(Box::new(uring::reserve()?)),
+            Driver::Epoll => Reserved::Epoll,
+        })
+    }
+
+    /// Binds a reserved ring to the calling thread.
+    ///
+    /// # Errors
+    /// The system lacks a resource.
+    pub(crate) fn enable(reserved: Reserved) -> io::Result<Self> {
+        Ok(match reserved {
+            Reserved::IoUring(ring) => Self::IoUring(Uring::enable(*ring)?),
+            Reserved::Epoll => Self::Epoll(Box::new(Epoll::new()?)),
+        })
+    }
+
+    /// A descriptor through which peers wake this ring; `None` if they must use the event descriptor.
+    pub(crate) fn share_fd(&self) -> io::Result<Option<OwnedFd>> {
+        match self {
+            Self::IoUring(ring) => ring.share_fd().map(Some),
+            Self::Epoll(_) => Ok(None),
         }
-        Ok(Self {
-            ring,
-            slots: Vec::new(),
-            free: Vec::new(),
-            in_flight: 0,
-        })
     }
 
-    fn with_less(first: &std::io::Error) -> std::io::Result<IoUring> {
-        tracing::warn!(error = %first, "no deferred task running; small requests cost more");
-        let cooperative = IoUring::builder()
-            .setup_coop_taskrun()
-            .setup_taskrun_flag()
-            .setup_cqsize(COMPLETIONS)
-            .dontfork()
-            .build(SUBMISSIONS);
-        cooperative.or_else(|second| {
-            tracing::warn!(error = %second, "plain ring: about half the throughput per core");
-            IoUring::builder()
-                .setup_cqsize(COMPLETIONS)
-                .dontfork()
-                .build(SUBMISSIONS)
-        })
-    }
-
-    /// A second descriptor of the ring, for peers that wake it.
-    pub(crate) fn share_fd(&self) -> std::io::Result<OwnedFd> {
-        #[expect(unsafe_code, reason = "the ring lends its descriptor only as a number")]
-        // SAFETY: the ring owns the descriptor and outlives this borrow.
-        let ring = unsafe { BorrowedFd::borrow_raw(self.ring.as_raw_fd()) };
-        ring.try_clone_to_owned()
-    }
-
-    /// Hands an operation to the kernel; it is on its way after the next [`Self::submit`] or [`Self::wait`].
+    /// Starts an operation. It is under way after the next [`Self::submit`] or [`Self::wait`] at the latest.
+    ///
+    /// A descriptor has at most one accept, receive or event operation and one send at a time.
     ///
     /// # Errors
-    /// The kernel refuses submissions altogether.
+    /// The driver has failed.
     pub(crate) fn start(&mut self, operation: Operation) -> Result<(), Fatal> {
-        let slot = match self.free.pop() {
-            Some(slot) => slot,
-            None => {
-                self.slots.push(None);
-                u32::try_from(self.slots.len() - 1).unwrap_or(u32::MAX - 2)
-            }
-        };
-        let Some(place) = self.slots.get_mut(slot as usize) else {
-            return Err(Fatal::new(Reason::InvariantBroken, "ring slots exhausted"));
-        };
-        assert!(place.is_none(), "ring slot {slot} is taken");
-        // The entry is built from the operation where it will stay: moving it afterwards would be
-        // harmless (its buffers are on the heap) but would be one more thing to prove.
-        let entry = place.insert(operation).entry().user_data(u64::from(slot));
-        self.in_flight += 1;
-        self.push(&entry)
-    }
-
-    fn push(&mut self, entry: &squeue::Entry) -> Result<(), Fatal> {
-        if self.ring.submission().is_full() {
-            self.submit()?;
+        match self {
+            Self::IoUring(ring) => ring.start(operation),
+            Self::Epoll(ring) => ring.start(operation),
         }
-        #[expect(unsafe_code, reason = "the one place that hands memory to the kernel")]
-        // SAFETY: every entry comes from `Operation::entry` of an operation that sits in `slots` until
-        // its final completion, or refers to no memory at all (cancel); so descriptors stay open and
-        // buffers stay allocated, unmoved on the heap and untouched while the kernel uses them.
-        let pushed = unsafe { self.ring.submission().push(entry) };
-        pushed.map_err(|_| Fatal::new(Reason::RingFailed, "submission queue full after a submit"))
     }
 
-    /// Submits what was started, without waiting. Makes no system call if there is nothing to do.
+    /// Submits the started operations and collects completions, without waiting.
     ///
     /// # Errors
-    /// The kernel refuses submissions altogether.
+    /// The driver has failed.
     pub(crate) fn submit(&mut self) -> Result<(), Fatal> {
-        let is_idle = {
-            let submission = self.ring.submission();
-            submission.is_empty() && !submission.taskrun() && !submission.cq_overflow()
-        };
-        if is_idle {
-            return Ok(());
+        match self {
+            Self::IoUring(ring) => ring.submit(),
+            Self::Epoll(ring) => ring.serve_ready(),
         }
-        Self::check_enter(self.ring.submit())
     }
 
-    /// Submits what was started and waits for a completion, at most `timeout`.
+    /// Submits and waits for a completion, at most `timeout`. May return early.
     ///
     /// # Errors
-    /// The kernel refuses submissions altogether.
+    /// The driver has failed.
     pub(crate) fn wait(&mut self, timeout: Option<Duration>) -> Result<(), Fatal> {
-        match timeout {
-            None => Self::check_enter(self.ring.submit_and_wait(1)),
-            Some(timeout) => {
-                let timespec = types::Timespec::from(timeout);
-                let arguments = types::SubmitArgs::new().timespec(&timespec);
-                Self::check_enter(self.ring.submitter().submit_with_args(1, &arguments))
-            }
+        match self {
+            Self::IoUring(ring) => ring.wait(timeout),
+            Self::Epoll(ring) => ring.wait(timeout),
         }
     }
 
-    /// Submits what was started and waits for `count` completions, or fewer if a signal comes.
+    /// Submits and waits for `count` completions. May return early.
     ///
     /// # Errors
-    /// The kernel refuses submissions altogether.
+    /// The driver has failed.
     pub(crate) fn wait_for(&mut self, count: usize) -> Result<(), Fatal> {
-        Self::check_enter(self.ring.submit_and_wait(count))
-    }
-
-    fn check_enter(result: std::io::Result<usize>) -> Result<(), Fatal> {
-        match result.map_err(|error| (error.raw_os_error(), error)) {
-            Ok(_) => Ok(()),
-            // Timed out, interrupted, or completions must be taken first: all are ordinary.
-            Err((Some(libc::ETIME | libc::EINTR | libc::EBUSY | libc::EAGAIN), _)) => Ok(()),
-            Err((_, error)) => Err(Fatal::new(
-                Reason::RingFailed,
-                format!("io_uring_enter: {error}"),
-            )),
+        match self {
+            Self::IoUring(ring) => ring.wait_for(count),
+            Self::Epoll(ring) => ring.wait(None),
         }
     }
 
-    /// Whether a completion can be taken, or would be after a [`Self::submit`]. No system call.
+    /// Whether a completion is known without a system call. Epoll learns of sockets only in [`Self::submit`] and
+    /// [`Self::wait`].
     pub(crate) fn has_completions(&mut self) -> bool {
-        !self.ring.completion().is_empty() || self.ring.submission().taskrun()
+        match self {
+            Self::IoUring(ring) => ring.has_completions(),
+            Self::Epoll(ring) => ring.has_completions(),
+        }
     }
 
-    /// Takes the oldest completion.
+    /// Takes the next completion.
     pub(crate) fn complete(&mut self) -> Option<Completed> {
-        loop {
-            let entry = self.ring.completion().next()?;
-            match entry.user_data() {
-                WOKEN => return Some(Completed::Woken),
-                CANCELLED => {}
-                slot => return Some(self.finish(slot, &entry)),
-            }
+        match self {
+            Self::IoUring(ring) => ring.complete(),
+            Self::Epoll(ring) => ring.complete(),
         }
     }
 
-    fn finish(&mut self, slot: u64, entry: &cqueue::Entry) -> Completed {
-        let index = usize::try_from(slot).unwrap_or(usize::MAX);
-        let place = self.slots.get_mut(index);
-        assert!(place.is_some(), "completion of unknown slot {slot}");
-        assert!(!cqueue::more(entry.flags()), "no operation repeats");
-        let operation = place.and_then(Option::take);
-        self.free.push(u32::try_from(slot).unwrap_or(u32::MAX));
-        self.in_flight -= 1;
-        match operation {
-            Some(operation) => operation.finish(entry.result()),
-            // A second final completion of one slot would be a kernel error; nothing is owned by it.
-            None => Completed::Woken,
-        }
-    }
-
-    /// Asks the kernel to end the accept on this ring's listener. Its final completion still comes.
+    /// Cancels every accept. Their completions still come.
     ///
     /// # Errors
-    /// The kernel refuses submissions altogether.
+    /// The driver has failed.
     pub(crate) fn cancel_accepts(&mut self) -> Result<(), Fatal> {
-        let accepts: Vec<usize> = self
-            .slots
-            .iter()
-            .enumerate()
-            .filter(|(_, slot)| matches!(slot, Some(Operation::Accept { .. })))
-            .map(|(index, _)| index)
-            .collect();
-        for index in accepts {
-            let entry = opcode::AsyncCancel::new(index as u64)
-                .build()
-                .user_data(CANCELLED);
-            self.push(&entry)?;
-        }
-        Ok(())
-    }
-
-    fn cancel_all(&mut self) -> Result<(), Fatal> {
-        for index in 0..self.slots.len() {
-            if self.slots.get(index).is_some_and(Option::is_some) {
-                let entry = opcode::AsyncCancel::new(index as u64)
-                    .build()
-                    .user_data(CANCELLED);
-                self.push(&entry)?;
+        match self {
+            Self::IoUring(ring) => ring.cancel_accepts(),
+            Self::Epoll(ring) => {
+                ring.cancel_accepts();
+                Ok(())
             }
         }
-        Ok(())
     }
-
-    fn drain(&mut self) -> Result<(), Fatal> {
-        self.cancel_all()?;
-        for _ in 0..DROP_WAITS_MAX {
-            while self.complete().is_some() {}
-            if self.in_flight == 0 {
-                return Ok(());
-            }
-            self.wait(Some(Duration::from_millis(100)))?;
-        }
-        Err(Fatal::new(Reason::RingFailed, "operations did not end"))
-    }
-}
-
-impl Drop for Ring {
-    fn drop(&mut self) {
-        if let Err(fatal) = self.drain() {
-            tracing::warn!(%fatal, in_flight = self.in_flight, "operations left with the kernel");
-            // The kernel may still write to their buffers.
-            std::mem::forget(std::mem::take(&mut self.slots));
-        }
-    }
-}
-
-/// Whether this process may use io_uring, as a data core would.
-///
-/// # Errors
-/// The kernel or a sandbox forbids it, or memory must not be locked.
-pub fn probe_ring() -> std::io::Result<()> {
-    Ring::new().map(drop)
 }

@@ -32,7 +32,7 @@ use crate::net::jobs::{CORES_PER_PAIR, JobSlot, JobThreads};
 use crate::net::listener::{Door, Listeners};
 use crate::net::{Net, NetConfig};
 use crate::pump::{Machine, Parts, Pump, Report};
-use crate::ring::Ring;
+use crate::ring::{Reserved, Ring, Rings};
 use crate::waker::Waker;
 use crate::watchdog::{FatalFn, Heartbeat, Watchdog};
 
@@ -66,6 +66,8 @@ pub struct CoreConfig<M> {
 pub struct StartConfig<M> {
     /// One per listening socket, in shard order.
     pub cores: Vec<CoreConfig<M>>,
+    /// One ring for each core.
+    pub rings: Rings,
     /// The bound sockets of each listener, and how its connections are treated; at least one.
     pub listeners: Vec<(Listeners, Door)>,
     /// The locked data directory.
@@ -239,6 +241,7 @@ type Born = (ShardId, CoreMeters);
 struct Own<M> {
     shard: ShardId,
     config: CoreConfig<M>,
+    ring: Reserved,
     listeners: Vec<TcpListener>,
     mesh: Mesh,
     seat: Seat,
@@ -261,22 +264,15 @@ pub fn start<M: Machine + 'static>(config: StartConfig<M>) -> Result<Running, St
     let (Some(address), Ok(shards)) = (address, u16::try_from(cores)) else {
         return Err(StartError::Cores { cores, sockets: 0 });
     };
-    let (helper, files) =
-        FileThread::start(config.data_dir.clone()).map_err(|source| StartError::System {
-            what: "file helper thread",
-            source,
-        })?;
+    let (helper, files) = FileThread::start(config.data_dir.clone(), config.rings.driver())
+        .map_err(system("file helper thread"))?;
     let pairs = (0..cores.div_ceil(CORES_PER_PAIR)).map(|_| JobThreads::start());
-    let (jobs, mut helpers): (_, Vec<_>) =
-        pairs
-            .collect::<Result<_, _>>()
-            .map_err(|source| StartError::System {
-                what: "thread for jobs",
-                source,
-            })?;
+    let (jobs, mut helpers): (_, Vec<_>) = pairs
+        .collect::<Result<_, _>>()
+        .map_err(system("thread for jobs"))?;
     helpers.push(files);
     let clock = Clock::new();
-    let (owns, guest) = equip_cores(config.cores, sockets, clock)?;
+    let (owns, guest) = equip_cores(config.cores, config.rings, sockets, clock)?;
     let watched = |own: &Own<M>| (Arc::clone(&own.beat), Arc::clone(&own.meters.pump));
     let beats = owns.iter().map(watched).collect();
     let on_fatal = Arc::clone(&config.on_fatal);
@@ -347,6 +343,7 @@ fn distribute_sockets(
 /// Gives every core its sockets, its end of the mesh, its mailbox and its seat for the guest.
 fn equip_cores<M>(
     cores: Vec<CoreConfig<M>>,
+    rings: Rings,
     sockets: Vec<Vec<TcpListener>>,
     clock: Clock,
 ) -> Result<(Vec<Own<M>>, Guest), StartError> {
@@ -361,25 +358,32 @@ fn equip_cores<M>(
     let meshes = Mesh::between(&wakers);
     let (guest, seats) = guest::between(&wakers, clock).map_err(missing)?;
     let ways = meshes.into_iter().zip(seats);
-    let all = cores.into_iter().zip(sockets).zip(ways).zip(wakers);
-    let equipped =
-        (0_u16..)
-            .zip(all)
-            .map(|(index, (((config, listeners), (mesh, seat)), waker))| {
-                let (slot, mailbox) = mailbox(Arc::clone(&waker));
-                Own {
-                    shard: ShardId::new(index),
-                    config,
-                    listeners,
-                    mesh,
-                    seat,
-                    waker,
-                    beat: Arc::new(Heartbeat::new()),
-                    slot,
-                    mailbox,
-                    meters: CoreMeters::default(),
-                }
-            });
+    let rings = rings.into_reserved();
+    assert!(rings.len() == cores.len(), "each core has one ring");
+    let all = cores
+        .into_iter()
+        .zip(rings)
+        .zip(sockets)
+        .zip(ways)
+        .zip(wakers);
+    let equipped = (0_u16..).zip(all).map(
+        |(index, ((((config, ring), listeners), (mesh, seat)), waker))| {
+            let (slot, mailbox) = mailbox(Arc::clone(&waker));
+            Own {
+                shard: ShardId::new(index),
+                config,
+                ring,
+                listeners,
+                mesh,
+                seat,
+                waker,
+                beat: Arc::new(Heartbeat::new()),
+                slot,
+                mailbox,
+                meters: CoreMeters::default(),
+            }
+        },
+    );
     Ok((equipped.collect(), guest))
 }
 
@@ -424,10 +428,7 @@ fn spawn<M: Machine + 'static>(own: Own<M>, shared: Shared) -> Result<JoinHandle
     std::thread::Builder::new()
         .name(format!("rapidmq-core-{}", own.shard))
         .spawn(move || run_core(own, shared))
-        .map_err(|source| StartError::System {
-            what: "core thread",
-            source,
-        })
+        .map_err(system("core thread"))
 }
 
 fn run_core<M: Machine>(own: Own<M>, shared: Shared) {
@@ -456,13 +457,13 @@ fn give_birth<M: Machine>(
     own: Own<M>,
     shared: Shared,
 ) -> Result<(Pump<M>, CoreMeters), StartError> {
-    let system = |what| move |source| StartError::System { what, source };
     if let Some(cpu) = own.config.cpu {
         pin(cpu);
     }
-    let ring = Ring::new().map_err(system("io_uring (is it allowed here?)"))?;
-    own.waker
-        .publish_ring(ring.share_fd().map_err(system("ring descriptor"))?);
+    let ring = Ring::enable(own.ring).map_err(system("I/O driver of a core"))?;
+    if let Some(descriptor) = ring.share_fd().map_err(system("ring descriptor"))? {
+        own.waker.publish_ring(descriptor);
+    }
     let birth = Birth {
         shard: own.shard,
         shards: shared.shards,
@@ -505,6 +506,10 @@ fn give_birth<M: Machine>(
         meters: Arc::clone(&meters.pump),
     });
     Ok((pump, meters))
+}
+
+fn system(what: &'static str) -> impl Fn(std::io::Error) -> StartError {
+    move |source| StartError::System { what, source }
 }
 
 fn pin(cpu: usize) {

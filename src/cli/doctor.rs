@@ -20,6 +20,7 @@ use super::failure::{Failure, Kind};
 use super::output::{self, Format, Listing};
 use super::remedy;
 use super::{certs, clock};
+use crate::boot::driver::Choice;
 
 /// Durable 4 KiB writes measured.
 const WRITES: usize = 200;
@@ -105,7 +106,10 @@ pub(crate) fn run(args: &Doctor) -> Result<(), Failure> {
 }
 
 fn look(dir: &Path, certificate: Option<&Certificate>) -> Vec<Finding> {
-    let mut findings = vec![kernel(), io_uring(), memlock(), open_files()];
+    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    let cores = u16::try_from(cores).unwrap_or(u16::MAX);
+    let driver = io_uring(&Choice::current(cores));
+    let mut findings = vec![kernel(), driver, memlock(), open_files(cores)];
     findings.extend(data_directory(dir));
     findings.extend(
         certificate
@@ -183,37 +187,49 @@ fn kernel() -> Finding {
     }
 }
 
-fn io_uring() -> Finding {
-    let disabled =
-        read_trimmed("/proc/sys/kernel/io_uring_disabled").unwrap_or_else(|| "0".to_owned());
-    let works = shards::probe_ring();
-    let (verdict, found) = match &works {
-        Ok(()) => (Verdict::Ok, format!("works (io_uring_disabled={disabled})")),
-        Err(error) => (
-            Verdict::Blocking,
-            format!("{error} (io_uring_disabled={disabled})"),
+fn io_uring(choice: &Choice) -> Finding {
+    let (verdict, found, fix) = match choice {
+        Choice::IoUring => (Verdict::Ok, "works; driver io-uring".to_owned(), ""),
+        Choice::Configured => (
+            Verdict::Ok,
+            "not used; driver epoll, as io.driver says".to_owned(),
+            "",
         ),
+        Choice::Fallback { why, fix } => {
+            let sysctl =
+                read_trimmed("/proc/sys/kernel/io_uring_disabled").filter(|value| value != "0");
+            let sysctl =
+                sysctl.map_or_else(String::new, |value| format!(", io_uring_disabled={value}"));
+            (
+                Verdict::Warning,
+                format!("{why}{sysctl}; driver epoll, as durable but slower"),
+                *fix,
+            )
+        }
     };
     Finding {
         what: "io_uring",
         verdict,
         found,
-        fix: "sysctl kernel.io_uring_disabled=0; in a container allow io_uring_setup in the seccomp profile".to_owned(),
+        fix: fix.to_owned(),
     }
 }
 
 fn memlock() -> Finding {
+    // No amount prevents a start: the epoll driver locks no memory.
+    let memory = Limit {
+        needed: 0,
+        ..Limit::of_locked_memory()
+    };
     Finding {
         what: "memlock",
         fix: "ulimit -l 65536, or LimitMEMLOCK=64M in the systemd unit: rings are locked memory"
             .to_owned(),
-        ..limit(Limit::of_locked_memory(), 8 << 20)
+        ..limit(memory, 8 << 20)
     }
 }
 
-fn open_files() -> Finding {
-    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    let cores = u16::try_from(cores).unwrap_or(u16::MAX);
+fn open_files(cores: u16) -> Finding {
     Finding {
         what: "open files",
         fix: "ulimit -n 65536, or LimitNOFILE=65536 in the systemd unit".to_owned(),

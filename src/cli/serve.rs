@@ -260,6 +260,7 @@ fn serve_config(settings: &Settings) -> Result<ServeConfig, Failure> {
         pin_cores: settings.is_on("pin-cores"),
         ready_file: settings.optional("ready-file").map(PathBuf::from),
         busy_poll: Duration::from_millis(settings.number("busy-poll")),
+        driver: shards::Driver::from_name(settings.text("io.driver")),
         broker: broker_config(settings, &listeners),
         journal_bytes: settings.number("storage.journal-size") / 4096 * 4096,
         // `auto` is no number.

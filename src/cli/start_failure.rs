@@ -18,7 +18,7 @@ use super::failure::{Failure, Kind};
 use super::remedy::{self, Remedy, errno};
 use crate::boot::directory::DirectoryError;
 use crate::boot::recovery::RecoveryError;
-use crate::boot::{BootError, ReadyError};
+use crate::boot::{BootError, ReadyError, driver};
 
 #[cfg(test)]
 mod tests;
@@ -43,9 +43,15 @@ pub(super) fn of(error: &BootError, data_dir: &Path) -> Failure {
         BootError::StopTimedOut => "the broker did not stop in order",
         _ => "the broker did not start",
     };
+    let alternative = match error {
+        BootError::Machine(MachineError::Ring(_) | MachineError::LockedMemory(_)) => {
+            "; or set io.driver = auto, which falls back to epoll"
+        }
+        _ => "",
+    };
     Failure::new(kind, what)
         .why(remedy::text(error))
-        .fix(fix.replace("{dir}", &data_dir.display().to_string()))
+        .fix(fix.replace("{dir}", &data_dir.display().to_string()) + alternative)
 }
 
 fn remedy(error: &BootError) -> Remedy {
@@ -108,23 +114,12 @@ fn listening(refused: &ListenError) -> Remedy {
 }
 
 fn machine(lack: &MachineError) -> Remedy {
-    const FORBIDDEN: &str = "allow io_uring: `sysctl kernel.io_uring_disabled=0`; in a container allow io_uring_setup, \
-                             io_uring_enter and io_uring_register in its seccomp profile";
-    const MISSING: &str = "run it on Linux 5.15 or newer, 6.1 for full speed, and in no sandbox that lacks io_uring (gVisor does)";
-    match lack {
-        MachineError::LockedMemory(_) => (
-            Kind::Failed,
-            "allow more locked memory: `ulimit -l 65536`, LimitMEMLOCK=64M in a systemd unit, --ulimit memlock=67108864 for \
-             docker",
-        ),
-        MachineError::OpenFiles(_) => {
+    match (lack, errno(lack)) {
+        (MachineError::OpenFiles(_), _) => {
             remedy::of(&std::io::Error::from(Errno::MFILE)).unwrap_or(DOCTOR)
         }
-        MachineError::Ring(refused) => match errno(refused) {
-            Some(Errno::PERM | Errno::ACCESS) => (Kind::Denied, FORBIDDEN),
-            Some(Errno::NOSYS | Errno::INVAL) => (Kind::Failed, MISSING),
-            _ => remedy::of(refused).unwrap_or(DOCTOR),
-        },
+        (_, Some(Errno::PERM | Errno::ACCESS)) => (Kind::Denied, driver::remedy(lack)),
+        _ => (Kind::Failed, driver::remedy(lack)),
     }
 }
 

@@ -52,8 +52,9 @@ impl Welcome<'_> {
         } + &self.credentials(&serving.listeners[0].listener);
         let lines = [
             format!(
-                "RapidMQ {} serves Kafka clients until Ctrl-C",
-                env!("CARGO_PKG_VERSION")
+                "RapidMQ {} serves Kafka clients until Ctrl-C (I/O driver: {})",
+                env!("CARGO_PKG_VERSION"),
+                serving.driver.name()
             ),
             format!("listens on   {kafka}"),
             format!("clients use  {advertised}"),

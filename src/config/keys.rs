@@ -398,6 +398,13 @@ pub(crate) const KEYS: &[Key] = &[
         "How long a data core polls after its last work before it sleeps.",
     ),
     key(
+        "io.driver",
+        ValueKind::Word(&["auto", "io-uring", "epoll"]),
+        "auto",
+        None,
+        "I/O driver: `io-uring`, `epoll`, or `auto`, which takes epoll where io_uring is refused.",
+    ),
+    key(
         "ready-file",
         ValueKind::Text,
         "",

@@ -28,6 +28,7 @@ fn serving() -> (State, Vec<CoreMeters>) {
             cluster: "c".to_owned(),
             kafka: "127.0.0.1:9092".to_owned(),
             data_dir: PathBuf::from("data"),
+            driver: "epoll",
             cores: cores.clone(),
         },
         None,

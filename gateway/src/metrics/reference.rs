@@ -18,6 +18,7 @@ seconds, sizes in bytes. Names, labels and units stay from release to release. T
 over it for the whole broker. Histograms have 19 buckets from 10 us to 10 s.
 
 `rapidmq_build_info` is always 1; its label `version` is the broker's.
+`rapidmq_io_driver_info` is always 1; its label `driver` is `io-uring` or `epoll` ([drivers](drivers.md)).
 ";
 
 /// Board of the table, its heading.

@@ -17,6 +17,7 @@ fn page(cores: &[CoreMeters], form: Form) -> String {
     write(
         (&gather(cores, &ProcessMeters::default()), &[]),
         "0.1.0",
+        Some("epoll"),
         form,
     )
 }
@@ -59,6 +60,7 @@ fn values_are_told_apart_by_core_where_the_table_says_so() {
         "rapidmq_kafka_request_seconds_sum{request=\"Produce\"} 0.030015",
     );
     has(&page, "rapidmq_build_info{version=\"0.1.0\"} 1");
+    has(&page, "rapidmq_io_driver_info{driver=\"epoll\"} 1");
 }
 
 #[test]

@@ -63,6 +63,7 @@ const LIMITS: [(Duration, &str); 19] = [
 pub(crate) fn write(
     (families, listed): (&[Family], &[Listed]),
     version: &str,
+    driver: Option<&str>,
     form: Form,
 ) -> String {
     let mut page = String::with_capacity(64 << 10);
@@ -76,6 +77,12 @@ pub(crate) fn write(
     line(format_args!(
         "rapidmq_build_info{{version=\"{version}\"}} 1"
     ));
+    if let Some(driver) = driver {
+        line(format_args!(
+            "# HELP rapidmq_io_driver_info The I/O driver in use.\n# TYPE rapidmq_io_driver_info gauge\n\
+             rapidmq_io_driver_info{{driver=\"{driver}\"}} 1"
+        ));
+    }
     for family in families {
         head(family.metric, form, &mut line);
         for (label, value) in &family.values {

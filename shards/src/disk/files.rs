@@ -23,6 +23,7 @@ mod waves;
 
 use super::{FsDisk, io_error_of};
 use crate::mailbox::MailSlot;
+use crate::ring::Driver;
 use growth::Growth;
 use together::Helper;
 
@@ -70,11 +71,14 @@ impl FileThread {
     ///
     /// # Errors
     /// The system gives no more threads.
-    pub(crate) fn start(root: PathBuf) -> io::Result<(Self, std::thread::JoinHandle<()>)> {
+    pub(crate) fn start(
+        root: PathBuf,
+        driver: Driver,
+    ) -> io::Result<(Self, std::thread::JoinHandle<()>)> {
         let (sender, receiver) = crossbeam_channel::bounded::<FileRequest>(REQUESTS_MAX);
         let thread = std::thread::Builder::new()
             .name("rapidmq-files".into())
-            .spawn(move || Helper::new(root).run(&receiver))?;
+            .spawn(move || Helper::new(root, driver).run(&receiver))?;
         Ok((Self { requests: sender }, thread))
     }
 

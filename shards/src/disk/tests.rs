@@ -10,7 +10,7 @@ use storage::{FileKey, FileOp, Io, IoError, IoId, IoOutcome};
 use super::files::FileThread;
 use super::{DirectDisk, io_error};
 use crate::mailbox::{Letter, Mailbox, mailbox};
-use crate::ring::{Completed, Ring};
+use crate::ring::{Completed, Driver, Ring};
 use crate::waker::Waker;
 
 struct Desk {
@@ -21,16 +21,16 @@ struct Desk {
 }
 
 impl Desk {
-    fn new() -> Self {
+    fn new(driver: Driver) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let (helper, _thread) = FileThread::start(directory.path().to_owned()).unwrap();
+        let (helper, _thread) = FileThread::start(directory.path().to_owned(), driver).unwrap();
         let (slot, mailbox) = mailbox(Arc::new(Waker::new().unwrap()));
         let disk = DirectDisk::new(helper, slot, Arc::default());
         Self {
             directory,
             disk,
             mailbox,
-            ring: Ring::new().unwrap(),
+            ring: Ring::new(driver).unwrap(),
         }
     }
 
@@ -111,9 +111,8 @@ fn read(position: u64, len: u32) -> Io {
     }
 }
 
-#[test]
-fn a_created_file_is_full_of_zeros_and_open() {
-    let mut desk = Desk::new();
+fn a_created_file_is_full_of_zeros_and_open(driver: Driver) {
+    let mut desk = Desk::new(driver);
     let created = desk.file(create("p/topic/0/a.seg", 3 << 20));
     assert!(matches!(created, IoOutcome::Done { len: 0x0030_0000 }));
     let IoOutcome::Bytes(bytes) = desk.ring(read(2 << 20, 2 << 20)) else {
@@ -133,9 +132,8 @@ fn a_created_file_is_full_of_zeros_and_open() {
     ));
 }
 
-#[test]
-fn pieces_are_written_back_to_back_and_padded() {
-    let mut desk = Desk::new();
+fn pieces_are_written_back_to_back_and_padded(driver: Driver) {
+    let mut desk = Desk::new(driver);
     desk.file(create("file", 16384));
     let pieces = vec![Bytes::from_static(b"one"), Bytes::from_static(b"two")];
     let write = Io::Write {
@@ -153,9 +151,8 @@ fn pieces_are_written_back_to_back_and_padded() {
     assert!(found[6..].iter().all(|byte| *byte == 0));
 }
 
-#[test]
-fn the_usual_write_time_is_learnt() {
-    let mut desk = Desk::new();
+fn the_usual_write_time_is_learnt(driver: Driver) {
+    let mut desk = Desk::new(driver);
     desk.file(create("file", 4096));
     assert_eq!(desk.disk.poll_bound(), None);
     for _ in 0..2 {
@@ -175,9 +172,8 @@ fn the_usual_write_time_is_learnt() {
     );
 }
 
-#[test]
-fn an_unknown_file_fails_without_a_system_call() {
-    let mut desk = Desk::new();
+fn an_unknown_file_fails_without_a_system_call(driver: Driver) {
+    let mut desk = Desk::new(driver);
     assert!(matches!(
         desk.ring(read(0, 4096)),
         IoOutcome::Failed(IoError::NotFound)
@@ -194,9 +190,8 @@ fn an_unknown_file_fails_without_a_system_call() {
     assert!(matches!(open, IoOutcome::Failed(IoError::NotFound)));
 }
 
-#[test]
-fn a_file_is_extended_closed_opened_and_removed() {
-    let mut desk = Desk::new();
+fn a_file_is_extended_closed_opened_and_removed(driver: Driver) {
+    let mut desk = Desk::new(driver);
     desk.file(create("dir/file", 4096));
     let extended = desk.file(FileOp::Extend {
         file: FileKey(1),
@@ -229,9 +224,8 @@ fn a_file_is_extended_closed_opened_and_removed() {
     );
 }
 
-#[test]
-fn derived_files_are_replaced_and_loaded_whole() {
-    let mut desk = Desk::new();
+fn derived_files_are_replaced_and_loaded_whole(driver: Driver) {
+    let mut desk = Desk::new(driver);
     for contents in ["first", "second one"] {
         let replaced = desk.file(FileOp::Replace {
             path: "x/derived".to_owned(),
@@ -253,9 +247,8 @@ fn derived_files_are_replaced_and_loaded_whole() {
     ));
 }
 
-#[test]
-fn paths_stay_inside_the_directory() {
-    let mut desk = Desk::new();
+fn paths_stay_inside_the_directory(driver: Driver) {
+    let mut desk = Desk::new(driver);
     for path in ["", "/etc/passwd", "../x", "a/../../x", "."] {
         let outcome = desk.file(FileOp::Load {
             path: path.to_owned(),
@@ -268,9 +261,8 @@ fn paths_stay_inside_the_directory() {
     }
 }
 
-#[test]
-fn space_is_reported() {
-    let mut desk = Desk::new();
+fn space_is_reported(driver: Driver) {
+    let mut desk = Desk::new(driver);
     let IoOutcome::Space { free, total } = desk.file(FileOp::Space) else {
         panic!("no space")
     };
@@ -329,9 +321,8 @@ fn numbered(number: u64, len: usize) -> Vec<u8> {
     contents
 }
 
-#[test]
-fn many_new_files_are_all_there_and_open_and_one_that_fails_fails_alone() {
-    let mut desk = Desk::new();
+fn many_new_files_are_all_there_and_open_and_one_that_fails_fails_alone(driver: Driver) {
+    let mut desk = Desk::new(driver);
     let taken = desk.directory.path().join("p/7");
     std::fs::create_dir_all(&taken).unwrap();
     std::fs::write(taken.join("new.seg"), b"somebody's").unwrap();
@@ -349,9 +340,8 @@ fn many_new_files_are_all_there_and_open_and_one_that_fails_fails_alone() {
     }
 }
 
-#[test]
-fn files_that_grow_are_not_overtaken_by_what_is_asked_after_them() {
-    let mut desk = Desk::new();
+fn files_that_grow_are_not_overtaken_by_what_is_asked_after_them(driver: Driver) {
+    let mut desk = Desk::new(driver);
     let mut ops = Vec::new();
     for number in 0..40 {
         let path = format!("p/{number}.seg");
@@ -376,3 +366,16 @@ fn files_that_grow_are_not_overtaken_by_what_is_asked_after_them() {
     let grown = std::fs::read(desk.directory.path().join("p/0.seg")).unwrap();
     assert!(grown == numbered(0, 16_384));
 }
+
+on_both_drivers!(
+    a_created_file_is_full_of_zeros_and_open,
+    pieces_are_written_back_to_back_and_padded,
+    the_usual_write_time_is_learnt,
+    an_unknown_file_fails_without_a_system_call,
+    a_file_is_extended_closed_opened_and_removed,
+    derived_files_are_replaced_and_loaded_whole,
+    paths_stay_inside_the_directory,
+    space_is_reported,
+    many_new_files_are_all_there_and_open_and_one_that_fails_fails_alone,
+    files_that_grow_are_not_overtaken_by_what_is_asked_after_them,
+);

@@ -17,7 +17,7 @@ use super::listener::probe_patiently;
 use super::report::Reporter;
 use super::timers::Timers;
 use super::{Net, NetConfig, Turn};
-use crate::ring::{Completed, Ring};
+use crate::ring::{Completed, Driver, Ring};
 
 fn at(seconds: u64) -> Instant {
     Instant::ZERO.after(Duration::from_secs(seconds))
@@ -133,11 +133,11 @@ struct Greeted {
 }
 
 impl Greeted {
-    fn new() -> Self {
-        Self::among(u64::MAX)
+    fn new(driver: Driver) -> Self {
+        Self::among(driver, u64::MAX)
     }
 
-    fn among(descriptors_max: u64) -> Self {
+    fn among(driver: Driver, descriptors_max: u64) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let factory =
@@ -159,7 +159,7 @@ impl Greeted {
         net.accepted(listener.accept().unwrap().0, 0, Now::default());
         let mut greeted = Self {
             net,
-            ring: Ring::new().unwrap(),
+            ring: Ring::new(driver).unwrap(),
             client,
             commands: CommandSink::default(),
         };
@@ -205,16 +205,14 @@ impl Greeted {
     }
 }
 
-#[test]
-fn a_connection_that_would_take_the_last_descriptors_is_closed() {
-    let mut greeted = Greeted::among(3);
+fn a_connection_that_would_take_the_last_descriptors_is_closed(driver: Driver) {
+    let mut greeted = Greeted::among(driver, 3);
     assert_eq!(greeted.net.count(), 0);
     assert_eq!(greeted.client.read(&mut [0]).unwrap(), 0);
 }
 
-#[test]
-fn a_session_hears_of_the_end_when_a_send_fails() {
-    let mut greeted = Greeted::new();
+fn a_session_hears_of_the_end_when_a_send_fails(driver: Driver) {
+    let mut greeted = Greeted::new(driver);
     let Completed::Sent {
         connection,
         message,
@@ -232,9 +230,8 @@ fn a_session_hears_of_the_end_when_a_send_fails() {
     assert_eq!(greeted.told(), [], "once");
 }
 
-#[test]
-fn a_session_hears_of_the_end_that_it_asked_for_itself() {
-    let mut greeted = Greeted::new();
+fn a_session_hears_of_the_end_that_it_asked_for_itself(driver: Driver) {
+    let mut greeted = Greeted::new(driver);
     greeted.client.write_all(b"!").unwrap();
     let mut ended = None;
     while ended.is_none() {
@@ -265,9 +262,10 @@ fn a_session_hears_of_the_end_that_it_asked_for_itself() {
     assert_eq!(greeted.told(), [], "once");
 }
 
-#[test]
-fn a_connection_that_has_not_logged_in_after_ten_seconds_ends_with_its_output_unsent() {
-    let mut greeted = Greeted::new();
+fn a_connection_that_has_not_logged_in_after_ten_seconds_ends_with_its_output_unsent(
+    driver: Driver,
+) {
+    let mut greeted = Greeted::new(driver);
     assert_eq!(greeted.net.poll_timeout(), Some(at(10)));
     let id = greeted.net.poll_due(at(10)).unwrap();
     let mut turn = Turn {
@@ -280,3 +278,10 @@ fn a_connection_that_has_not_logged_in_after_ten_seconds_ends_with_its_output_un
     greeted.net.handle_timeout(id, &mut turn);
     assert_eq!(greeted.told(), [id]);
 }
+
+on_both_drivers!(
+    a_connection_that_would_take_the_last_descriptors_is_closed,
+    a_session_hears_of_the_end_when_a_send_fails,
+    a_session_hears_of_the_end_that_it_asked_for_itself,
+    a_connection_that_has_not_logged_in_after_ten_seconds_ends_with_its_output_unsent,
+);

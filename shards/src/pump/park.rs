@@ -51,7 +51,7 @@ impl<M: Machine> Pump<M> {
         let budget = self.spin.budget(self.disk.poll_bound());
         if !budget.is_zero() {
             self.ring.submit()?;
-            if self.poll(budget) {
+            if self.poll(budget)? {
                 return Ok(());
             }
         }
@@ -72,8 +72,8 @@ impl<M: Machine> Pump<M> {
         self.mesh.has_incoming() || self.mailbox.has_mail() || self.seat.has_commands()
     }
 
-    /// Polls without system calls; `true` if something arrived or is due.
-    fn poll(&mut self, budget: Duration) -> bool {
+    /// Polls; `true` if something arrived or is due.
+    fn poll(&mut self, budget: Duration) -> Result<bool, Fatal> {
         let start = self.clock.instant();
         self.count_work(start);
         let until = start.after(budget);
@@ -83,13 +83,15 @@ impl<M: Machine> Pump<M> {
         loop {
             for _ in 0..POLLS_PER_LOOK {
                 if self.has_arrivals() {
-                    return true;
+                    return Ok(true);
                 }
                 std::hint::spin_loop();
             }
             if self.clock.instant() >= due {
-                return due < until;
+                return Ok(due < until);
             }
+            // Epoll must ask the kernel about its sockets. An idle io_uring makes no system call here.
+            self.ring.submit()?;
         }
     }
 

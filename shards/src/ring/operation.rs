@@ -10,7 +10,7 @@
 )]
 
 use std::net::{TcpListener, TcpStream};
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -19,9 +19,9 @@ use bytes::BytesMut;
 use io_uring::{opcode, squeue, types};
 use model::ids::ConnectionId;
 use model::time::Instant;
+use rustix::io::Errno;
 use storage::IoId;
 
-use super::WOKEN;
 use crate::buffer::AlignedBuffer;
 use crate::waker::Waker;
 
@@ -31,6 +31,8 @@ const VECTORS_MAX: usize = 1024;
 static ONE_EVENT: [u8; 8] = 1_u64.to_ne_bytes();
 /// Bytes of one receive, so that its result fits an `i32`.
 const RECEIVE_BYTES_MAX: usize = 1 << 30;
+/// Marks completions that a peer's wake-up posted.
+pub(super) const WOKEN: u64 = u64::MAX;
 
 /// What is sent by one vectored send, and the memory that describes it to the kernel.
 pub(crate) struct Message {
@@ -64,6 +66,16 @@ impl Message {
                 msg_flags: 0,
             },
         })
+    }
+
+    /// Sends as much as the socket takes without blocking.
+    pub(super) fn try_send(&mut self, socket: &TcpStream) -> Result<usize, Errno> {
+        assert!(self.sink.bytes() > 0, "nothing to send");
+        let (header, flags) = (self.describe(), libc::MSG_NOSIGNAL | libc::MSG_DONTWAIT);
+        // SAFETY: the header, its vectors and their chunks belong to `self`, which is borrowed during the call. The
+        // kernel only reads them.
+        let sent = unsafe { libc::sendmsg(socket.as_raw_fd(), header, flags) };
+        count_or_errno(sent)
     }
 
     fn describe(&mut self) -> *const libc::msghdr {
@@ -112,35 +124,9 @@ pub(crate) enum Operation {
         message: Box<Message>,
     },
     /// Write `len` bytes of `buffer`, durably.
-    Write {
-        /// Correlation.
-        id: IoId,
-        /// To where.
-        file: Arc<std::fs::File>,
-        /// What.
-        buffer: AlignedBuffer,
-        /// Bytes to write.
-        len: u32,
-        /// Byte position in the file.
-        position: u64,
-        /// When it was started.
-        started: Instant,
-    },
+    Write(DurableWrite),
     /// Write part of some memory that others are written from too; not durable by itself.
-    Fill {
-        /// Correlation.
-        index: usize,
-        /// To where.
-        file: Arc<std::fs::File>,
-        /// Changed by nobody meanwhile: it is shared.
-        memory: Arc<AlignedBuffer>,
-        /// First byte of the part.
-        start: usize,
-        /// Bytes to write.
-        len: u32,
-        /// Byte position in the file.
-        position: u64,
-    },
+    Fill(Fill),
     /// Read the rest of what is wanted.
     Read(PartialRead),
     /// Wait for this core's event descriptor.
@@ -176,47 +162,20 @@ impl Operation {
                     .flags(libc::MSG_NOSIGNAL.cast_unsigned())
                     .build()
             }
-            Self::Write {
-                file,
-                buffer,
-                len,
-                position,
-                ..
-            } => {
-                assert!(*len as usize <= buffer.len(), "write beyond the buffer");
-                opcode::Write::new(fd(&**file), buffer.bytes().as_ptr(), *len)
-                    .offset(*position)
+            Self::Write(write) => {
+                opcode::Write::new(fd(&write.file), write.bytes().as_ptr(), write.len)
+                    .offset(write.position)
                     .rw_flags(crate::faults::write_flags())
                     .build()
             }
-            Self::Fill {
-                file,
-                memory,
-                start,
-                len,
-                position,
-                ..
-            } => {
-                let part = memory.bytes().get(*start..*start + *len as usize);
-                assert!(part.is_some(), "write beyond the memory");
-                let part = part.unwrap_or_default();
-                opcode::Write::new(fd(&**file), part.as_ptr(), *len)
-                    .offset(*position)
-                    .build()
-            }
-            Self::Read(PartialRead {
-                file,
-                buffer,
-                filled,
-                len,
-                position,
-                ..
-            }) => {
-                assert!(*len as usize <= buffer.len(), "read beyond the buffer");
-                assert!(*filled < *len, "nothing left to read");
-                let rest = buffer.bytes_mut().split_at_mut(*filled as usize).1;
-                opcode::Read::new(fd(&**file), rest.as_mut_ptr(), *len - *filled)
-                    .offset(*position + u64::from(*filled))
+            Self::Fill(fill) => opcode::Write::new(fd(&fill.file), fill.bytes().as_ptr(), fill.len)
+                .offset(fill.position)
+                .build(),
+            Self::Read(read) => {
+                let len = read.len - read.filled;
+                let (file, rest, position) = read.remainder();
+                opcode::Read::new(fd(file), rest.as_mut_ptr(), len)
+                    .offset(position)
                     .build()
             }
             Self::Event { waker, count } => {
@@ -265,20 +224,20 @@ impl Operation {
                 message,
                 result: count(result),
             },
-            Self::Write {
+            Self::Write(DurableWrite {
                 id,
                 buffer,
                 len,
                 started,
                 ..
-            } => Completed::Written {
+            }) => Completed::Written {
                 id,
                 buffer,
                 len,
                 started,
                 result: count(result),
             },
-            Self::Fill { index, .. } => Completed::Filled {
+            Self::Fill(Fill { index, .. }) => Completed::Filled {
                 index,
                 result: count(result),
             },
@@ -293,8 +252,27 @@ impl Operation {
     }
 }
 
+impl AsFd for Operation {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        match self {
+            Self::Accept { listener, .. } => listener.as_fd(),
+            Self::Receive { socket, .. } | Self::Send { socket, .. } => socket.as_fd(),
+            Self::Write(write) => write.file.as_fd(),
+            Self::Fill(fill) => fill.file.as_fd(),
+            Self::Read(read) => read.file.as_fd(),
+            Self::Event { waker, .. } | Self::Wake { peer: waker } => waker.as_fd(),
+        }
+    }
+}
+
 fn fd(descriptor: &impl AsRawFd) -> types::Fd {
     types::Fd(descriptor.as_raw_fd())
+}
+
+/// The result of the libc call that has just returned.
+pub(super) fn count_or_errno(result: impl TryInto<usize>) -> Result<usize, Errno> {
+    let errno = |_| Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO);
+    result.try_into().map_err(errno)
 }
 
 fn count(result: i32) -> Result<usize, i32> {
@@ -319,6 +297,58 @@ fn accepted(door: usize, result: RawFd) -> Completed {
     Completed::Accepted { door, result }
 }
 
+/// A write that completes when it is durable.
+#[derive(Debug)]
+pub(crate) struct DurableWrite {
+    /// Correlation.
+    pub(crate) id: IoId,
+    /// To where.
+    pub(crate) file: Arc<std::fs::File>,
+    /// What.
+    pub(crate) buffer: AlignedBuffer,
+    /// Bytes to write.
+    pub(crate) len: u32,
+    /// Byte position in the file.
+    pub(crate) position: u64,
+    /// When it was started.
+    pub(crate) started: Instant,
+}
+
+impl DurableWrite {
+    /// The bytes to write.
+    pub(super) fn bytes(&self) -> &[u8] {
+        assert!(
+            self.len as usize <= self.buffer.len(),
+            "write beyond the buffer"
+        );
+        &self.buffer.bytes()[..self.len as usize]
+    }
+}
+
+/// A write from shared memory, without a flush.
+#[derive(Debug)]
+pub(crate) struct Fill {
+    /// Correlation.
+    pub(crate) index: usize,
+    /// To where.
+    pub(crate) file: Arc<std::fs::File>,
+    /// Changed by nobody meanwhile: it is shared.
+    pub(crate) memory: Arc<AlignedBuffer>,
+    /// First byte of the part.
+    pub(crate) start: usize,
+    /// Bytes to write.
+    pub(crate) len: u32,
+    /// Byte position in the file.
+    pub(crate) position: u64,
+}
+
+impl Fill {
+    /// The bytes to write.
+    pub(super) fn bytes(&self) -> &[u8] {
+        &self.memory.bytes()[self.start..][..self.len as usize]
+    }
+}
+
 /// A read, possibly not complete.
 #[derive(Debug)]
 pub(crate) struct PartialRead {
@@ -336,6 +366,19 @@ pub(crate) struct PartialRead {
     pub(crate) position: u64,
     /// When it was started.
     pub(crate) started: Instant,
+}
+
+impl PartialRead {
+    /// The file, the unfilled part of the buffer, and the position of that part in the file.
+    pub(super) fn remainder(&mut self) -> (&std::fs::File, &mut [u8], u64) {
+        assert!(
+            self.len as usize <= self.buffer.len(),
+            "read beyond the buffer"
+        );
+        assert!(self.filled < self.len, "nothing left to read");
+        let rest = &mut self.buffer.bytes_mut()[self.filled as usize..self.len as usize];
+        (&self.file, rest, self.position + u64::from(self.filled))
+    }
 }
 
 /// How an operation ended. Errors are plain errno values.

@@ -8,12 +8,13 @@
 use shards::disk::{DirectoryLock, FsDisk, LockError};
 use storage::disk::Disk;
 
+use shards::Driver;
+
 use crate::echo::STORE;
 use crate::rig::Rig;
 
-#[test]
-fn what_was_acknowledged_is_in_the_file() {
-    let rig = Rig::start(2);
+fn what_was_acknowledged_is_in_the_file(driver: Driver) {
+    let rig = Rig::start(driver, 2);
     let mut client = rig.connect();
     for index in 0..300 {
         client.send(0, STORE, format!("record {index:04}").as_bytes());
@@ -105,3 +106,5 @@ fn a_read_only_directory_refuses_changes() {
     assert!(disk.remove("file").is_err());
     assert_eq!(disk.len("file"), Ok(4096));
 }
+
+on_both_drivers!(what_was_acknowledged_is_in_the_file,);

@@ -15,7 +15,7 @@ use api::{
 use model::ids::ShardId;
 use model::limits::guest::UNANSWERED_MAX;
 use rustix::event::{PollFd, PollFlags, poll};
-use shards::Guest;
+use shards::{Driver, Guest};
 
 use crate::rig::{PATIENCE, Rig};
 
@@ -61,9 +61,8 @@ fn next_reply(guest: &mut Guest) -> (Caller, Ticket, Reply) {
     }
 }
 
-#[test]
-fn every_core_answers_a_guest_through_its_home_core() {
-    let mut rig = Rig::start(2);
+fn every_core_answers_a_guest_through_its_home_core(driver: Driver) {
+    let mut rig = Rig::start(driver, 2);
     let mut guest = rig.running.take_guest().unwrap();
     assert_eq!(guest.shards(), 2);
     assert!(rig.running.take_guest().is_none(), "there is one guest");
@@ -93,9 +92,8 @@ fn owner_in(reply: &Reply) -> u16 {
     groups[0].group.parse().unwrap()
 }
 
-#[test]
-fn a_core_takes_no_more_than_it_can_answer_and_clients_notice_nothing() {
-    let mut rig = Rig::start(1);
+fn a_core_takes_no_more_than_it_can_answer_and_clients_notice_nothing(driver: Driver) {
+    let mut rig = Rig::start(driver, 1);
     let mut guest = rig.running.take_guest().unwrap();
     let mut taken = 0;
     // What waits to be taken has a bound of its own, which a core that turns makes room in.
@@ -116,11 +114,16 @@ fn a_core_takes_no_more_than_it_can_answer_and_clients_notice_nothing() {
     rig.stop();
 }
 
-#[test]
-fn a_core_that_does_not_exist_takes_nothing() {
-    let mut rig = Rig::start(1);
+fn a_core_that_does_not_exist_takes_nothing(driver: Driver) {
+    let mut rig = Rig::start(driver, 1);
     let mut guest = rig.running.take_guest().unwrap();
     let nowhere = Caller::guest(ShardId::new(9), 1);
     assert!(submit(&mut guest, nowhere, Ticket(0), who(0)).is_err());
     rig.stop();
 }
+
+on_both_drivers!(
+    every_core_answers_a_guest_through_its_home_core,
+    a_core_takes_no_more_than_it_can_answer_and_clients_notice_nothing,
+    a_core_that_does_not_exist_takes_nothing,
+);

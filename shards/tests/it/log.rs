@@ -25,7 +25,7 @@ use model::batch::{BatchBuilder, BatchInfo, NewRecord, Records};
 use model::ids::{BrokerId, PartitionId, TopicId};
 use model::offset::Offset;
 use model::time::{Instant, Now};
-use shards::{Birth, CoreConfig, Listeners, Running, StartConfig};
+use shards::{Birth, CoreConfig, Driver, Listeners, Running, StartConfig};
 use storage::{StallLimits, Store, StoreConfig, recovery};
 
 use crate::rig::{Client, PATIENCE};
@@ -226,7 +226,7 @@ fn create_topic() -> MetadataCommand {
 }
 
 impl Ledger {
-    fn open(data_dir: &Path, cores: usize) -> Self {
+    fn open(driver: Driver, data_dir: &Path, cores: usize) -> Self {
         let (solo, image, control) = Solo::start(&[create_topic()]);
         let core = |_| {
             let image = Arc::clone(&image);
@@ -259,6 +259,7 @@ impl Ledger {
         };
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let running = shards::start(StartConfig {
+            rings: shards::Rings::open(Some(driver), cores).unwrap(),
             cores: (0..cores).map(core).collect(),
             listeners: vec![(
                 Listeners::bind(any, cores).unwrap(),
@@ -335,12 +336,11 @@ fn consume(client: &mut Client, upto: u64) {
     }
 }
 
-#[test]
-fn what_was_acknowledged_is_read_back_before_and_after_a_stop() {
+fn what_was_acknowledged_is_read_back_before_and_after_a_stop(driver: Driver) {
     let directory = tempfile::tempdir().unwrap();
     let mut upto = 0;
     for _ in 0..3 {
-        let ledger = Ledger::open(directory.path(), 2);
+        let ledger = Ledger::open(driver, directory.path(), 2);
         let mut client = ledger.connect();
         consume(&mut client, upto);
         produce(&mut client, upto, upto + 60);
@@ -350,10 +350,9 @@ fn what_was_acknowledged_is_read_back_before_and_after_a_stop() {
     }
 }
 
-#[test]
-fn a_parked_fetch_is_answered_by_the_next_append() {
+fn a_parked_fetch_is_answered_by_the_next_append(driver: Driver) {
     let directory = tempfile::tempdir().unwrap();
-    let ledger = Ledger::open(directory.path(), 2);
+    let ledger = Ledger::open(driver, directory.path(), 2);
     let (mut reader, mut writer) = (ledger.connect(), ledger.connect());
     for index in 0..50_u64 {
         let partition = u8::try_from(index % u64::from(PARTITIONS)).unwrap();
@@ -368,3 +367,8 @@ fn a_parked_fetch_is_answered_by_the_next_append() {
     }
     ledger.stop();
 }
+
+on_both_drivers!(
+    what_was_acknowledged_is_read_back_before_and_after_a_stop,
+    a_parked_fetch_is_answered_by_the_next_append,
+);

@@ -6,6 +6,10 @@
 //! Source: docs/design/style.md#checks (shell tests).
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on must stop")]
 
+#[macro_use]
+#[path = "../../src/on_both_drivers.rs"]
+mod on_both_drivers;
+
 mod echo;
 mod files;
 mod guest;

@@ -7,21 +7,21 @@
 
 use std::io::Write;
 
+use shards::Driver;
+
 use crate::echo::{PARK, SERVE, frame};
 use crate::rig::Rig;
 
-#[test]
-fn one_request_is_answered() {
-    let rig = Rig::start(1);
+fn one_request_is_answered(driver: Driver) {
+    let rig = Rig::start(driver, 1);
     let mut client = rig.connect();
     client.send(0, SERVE, b"hello");
     assert_eq!(client.receive(), (0, b"hello".to_vec()));
     rig.stop();
 }
 
-#[test]
-fn pipelined_requests_to_both_cores_are_answered_in_order() {
-    let rig = Rig::start(2);
+fn pipelined_requests_to_both_cores_are_answered_in_order(driver: Driver) {
+    let rig = Rig::start(driver, 2);
     let mut clients = [rig.connect(), rig.connect(), rig.connect(), rig.connect()];
     let mut batch = Vec::new();
     for index in 0..2_000_u32 {
@@ -40,9 +40,8 @@ fn pipelined_requests_to_both_cores_are_answered_in_order() {
     rig.stop();
 }
 
-#[test]
-fn a_frame_may_come_byte_by_byte() {
-    let rig = Rig::start(1);
+fn a_frame_may_come_byte_by_byte(driver: Driver) {
+    let rig = Rig::start(driver, 1);
     let mut client = rig.connect();
     for byte in frame(0, SERVE, b"slowly")
         .into_iter()
@@ -55,10 +54,9 @@ fn a_frame_may_come_byte_by_byte() {
     rig.stop();
 }
 
-#[test]
-fn large_frames_pass_even_when_memory_is_short() {
+fn large_frames_pass_even_when_memory_is_short(driver: Driver) {
     // Three frames of 5 MiB compete for a budget of 6 MiB.
-    let rig = Rig::start_with(1, 6 << 20);
+    let rig = Rig::start_with(driver, 1, 6 << 20);
     let payload: Vec<u8> = (0..5_u32 << 20).map(|index| (index % 251) as u8).collect();
     let threads: Vec<_> = (0..3)
         .map(|_| {
@@ -80,9 +78,8 @@ fn large_frames_pass_even_when_memory_is_short() {
     rig.stop();
 }
 
-#[test]
-fn an_impossible_frame_closes_the_connection_after_earlier_answers() {
-    let rig = Rig::start(1);
+fn an_impossible_frame_closes_the_connection_after_earlier_answers(driver: Driver) {
+    let rig = Rig::start(driver, 1);
     let mut client = rig.connect();
     let mut bytes = frame(0, SERVE, b"first");
     bytes.extend([0xff; 16]);
@@ -95,9 +92,8 @@ fn an_impossible_frame_closes_the_connection_after_earlier_answers() {
     rig.stop();
 }
 
-#[test]
-fn connections_closed_with_operations_in_flight_harm_nobody() {
-    let rig = Rig::start(2);
+fn connections_closed_with_operations_in_flight_harm_nobody(driver: Driver) {
+    let rig = Rig::start(driver, 2);
     let big = vec![7; 1 << 20];
     for index in 0..200_u32 {
         let mut client = rig.connect();
@@ -117,9 +113,8 @@ fn connections_closed_with_operations_in_flight_harm_nobody() {
     rig.stop();
 }
 
-#[test]
-fn a_thousand_connections_are_served() {
-    let rig = Rig::start(2);
+fn a_thousand_connections_are_served(driver: Driver) {
+    let rig = Rig::start(driver, 2);
     let mut clients: Vec<_> = (0..1_000).map(|_| rig.connect()).collect();
     for (index, client) in clients.iter_mut().enumerate() {
         client.send(u8::from(index % 2 == 0), SERVE, &index.to_be_bytes());
@@ -131,9 +126,8 @@ fn a_thousand_connections_are_served() {
     rig.stop();
 }
 
-#[test]
-fn an_unread_connection_stops_being_read() {
-    let rig = Rig::start(1);
+fn an_unread_connection_stops_being_read(driver: Driver) {
+    let rig = Rig::start(driver, 1);
     let mut client = rig.connect();
     client.socket.set_nonblocking(true).unwrap();
     let request = frame(0, SERVE, &vec![3; 60_000]);
@@ -153,3 +147,14 @@ fn an_unread_connection_stops_being_read() {
     assert_eq!(other.receive().1, b"served");
     rig.stop();
 }
+
+on_both_drivers!(
+    one_request_is_answered,
+    pipelined_requests_to_both_cores_are_answered_in_order,
+    a_frame_may_come_byte_by_byte,
+    large_frames_pass_even_when_memory_is_short,
+    an_impossible_frame_closes_the_connection_after_earlier_answers,
+    connections_closed_with_operations_in_flight_harm_nobody,
+    a_thousand_connections_are_served,
+    an_unread_connection_stops_being_read,
+);

@@ -13,7 +13,7 @@ use std::time::Duration;
 use broker::{ControlPort, Proposal};
 use crossbeam_channel::{Receiver, Sender};
 use model::ids::{MetaIndex, ShardId};
-use shards::{CoreConfig, Listeners, Running, StartConfig};
+use shards::{CoreConfig, Driver, Listeners, Running, StartConfig};
 use storage::StallLimits;
 use tempfile::TempDir;
 
@@ -40,11 +40,11 @@ pub(crate) struct Rig {
 }
 
 impl Rig {
-    pub(crate) fn start(cores: usize) -> Self {
-        Self::start_with(cores, 64 << 20)
+    pub(crate) fn start(driver: Driver, cores: usize) -> Self {
+        Self::start_with(driver, cores, 64 << 20)
     }
 
-    pub(crate) fn start_with(cores: usize, request_bytes_max: usize) -> Self {
+    pub(crate) fn start_with(driver: Driver, cores: usize, request_bytes_max: usize) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let (sender, applied) = crossbeam_channel::unbounded();
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
@@ -54,6 +54,7 @@ impl Rig {
             cpu: None,
         };
         let running = shards::start(StartConfig {
+            rings: shards::Rings::open(Some(driver), cores).unwrap(),
             cores: (0..cores).map(core).collect(),
             listeners: vec![(
                 Listeners::bind(any, cores).unwrap(),

@@ -11,15 +11,14 @@ use std::time::Duration;
 
 use broker::CoreMessage;
 use model::ids::{MetaIndex, ShardId};
-use shards::Listeners;
+use shards::{Driver, Listeners};
 use storage::StallLimits;
 
 use crate::echo::{PARK, SERVE};
 use crate::rig::{PATIENCE, Rig};
 
-#[test]
-fn a_sleeping_core_takes_control_messages() {
-    let rig = Rig::start(2);
+fn a_sleeping_core_takes_control_messages(driver: Driver) {
+    let rig = Rig::start(driver, 2);
     for index in 1..=500 {
         for port in rig.running.core_ports() {
             port.deliver(CoreMessage::Delta {
@@ -41,9 +40,8 @@ fn a_sleeping_core_takes_control_messages() {
     rig.stop();
 }
 
-#[test]
-fn sleeping_cores_wake_each_other() {
-    let rig = Rig::start(2);
+fn sleeping_cores_wake_each_other(driver: Driver) {
+    let rig = Rig::start(driver, 2);
     let mut client = rig.connect();
     for index in 0..1_000_u32 {
         client.send(u8::from(index % 2 == 0), SERVE, &index.to_be_bytes());
@@ -52,9 +50,8 @@ fn sleeping_cores_wake_each_other() {
     rig.stop();
 }
 
-#[test]
-fn a_stop_ends_connections_with_unanswered_requests() {
-    let rig = Rig::start(2);
+fn a_stop_ends_connections_with_unanswered_requests(driver: Driver) {
+    let rig = Rig::start(driver, 2);
     let mut client = rig.connect();
     client.send(0, SERVE, b"answered");
     assert_eq!(client.receive().1, b"answered");
@@ -77,11 +74,11 @@ fn a_taken_port_is_reported() {
     );
 }
 
-#[test]
-fn a_core_that_cannot_be_born_fails_the_start() {
+fn a_core_that_cannot_be_born_fails_the_start(driver: Driver) {
     let directory = tempfile::tempdir().unwrap();
     let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let refused = shards::start::<crate::echo::EchoMachine>(shards::StartConfig {
+        rings: shards::Rings::open(Some(driver), 0).unwrap(),
         cores: Vec::new(),
         listeners: vec![(
             Listeners::bind(any, 1).unwrap(),
@@ -102,3 +99,10 @@ fn a_core_that_cannot_be_born_fails_the_start() {
         })
     ));
 }
+
+on_both_drivers!(
+    a_sleeping_core_takes_control_messages,
+    sleeping_cores_wake_each_other,
+    a_stop_ends_connections_with_unanswered_requests,
+    a_core_that_cannot_be_born_fails_the_start,
+);

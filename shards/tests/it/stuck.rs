@@ -22,7 +22,7 @@ use model::ids::{MetaIndex, ShardId};
 use model::time::{Instant, Now};
 use rustix::fs::{CWD, Mode, mkfifoat};
 use rustix::pipe::{SpliceFlags, splice};
-use shards::{CoreConfig, Listeners, Machine, Running, StartConfig};
+use shards::{CoreConfig, Driver, Listeners, Machine, Running, StartConfig};
 use storage::{FileKey, FileOp, Io, IoId, IoOutcome, StallLimits};
 
 use crate::echo::EchoSession;
@@ -83,6 +83,7 @@ impl ControlPort for Unused {
 
 /// One core per seed, with the machine that `birth` makes of it; what ends the process goes to the receiver.
 fn start<S: Send + 'static, M: Machine + 'static>(
+    driver: Driver,
     seeds: Vec<S>,
     birth: fn(S) -> M,
     (data_dir, fence): (&Path, Duration),
@@ -96,6 +97,7 @@ fn start<S: Send + 'static, M: Machine + 'static>(
         cpu: None,
     };
     let running = shards::start(StartConfig {
+        rings: shards::Rings::open(Some(driver), seeds.len()).unwrap(),
         cores: seeds.into_iter().map(core).collect(),
         listeners: vec![(listeners, shards::Door::open(Arc::new(EchoSession::boxed)))],
         data_dir: data_dir.to_owned(),
@@ -125,11 +127,11 @@ fn stop(running: Running) {
     assert!(running.join(PATIENCE), "all cores stop in order");
 }
 
-#[test]
-fn a_core_that_stands_still_ends_the_process_although_it_cannot_say_so_itself() {
+fn a_core_that_stands_still_ends_the_process_although_it_cannot_say_so_itself(driver: Driver) {
     let directory = tempfile::tempdir().unwrap();
     let (permit, permissions) = crossbeam_channel::unbounded();
     let (running, fatals) = start(
+        driver,
         vec![crossbeam_channel::never(), permissions],
         StandingMachine::new,
         (directory.path(), FENCE),
@@ -246,13 +248,12 @@ fn await_pause(sights: &Receiver<Sight>) {
     }
 }
 
-#[test]
-fn a_core_whose_read_takes_long_turns_although_nothing_arrives() {
+fn a_core_whose_read_takes_long_turns_although_nothing_arrives(driver: Driver) {
     let directory = tempfile::tempdir().unwrap();
     let mut pipe = make_pipe(directory.path());
     let (sender, sights) = crossbeam_channel::unbounded();
     let place = (directory.path(), PATIENCE);
-    let (running, fatals) = start(vec![sender], ReadingMachine::new, place);
+    let (running, fatals) = start(driver, vec![sender], ReadingMachine::new, place);
     assert_eq!(sights.recv_timeout(PATIENCE).unwrap(), Sight::Open);
     deliver(&running, 0);
     await_pause(&sights);
@@ -298,21 +299,37 @@ impl Holdup {
     }
 }
 
-#[test]
-fn a_core_that_the_kernel_keeps_while_it_takes_a_read_ends_the_process() {
+fn a_core_that_the_kernel_keeps_while_it_takes_a_read_ends_the_process(driver: Driver) {
     let directory = tempfile::tempdir().unwrap();
     let mut pipe = make_pipe(directory.path());
     // There is something to read, so that the ring tries at once.
     pipe.write_all(&[1; 7]).unwrap();
     let (sender, sights) = crossbeam_channel::unbounded();
-    let place = (directory.path(), FENCE);
-    let (running, fatals) = start(vec![sender], ReadingMachine::new, place);
+    let fence = if driver == Driver::IoUring {
+        FENCE
+    } else {
+        PATIENCE
+    };
+    let place = (directory.path(), fence);
+    let (running, fatals) = start(driver, vec![sender], ReadingMachine::new, place);
     assert_eq!(sights.recv_timeout(PATIENCE).unwrap(), Sight::Open);
     let holdup = Holdup::begin(pipe);
     deliver(&running, 0);
-    let fatal = fatals.recv_timeout(PATIENCE).unwrap();
-    assert_eq!(fatal.reason, Reason::CoreStuck);
+    match driver {
+        Driver::IoUring => {
+            let fatal = fatals.recv_timeout(PATIENCE).unwrap();
+            assert_eq!(fatal.reason, Reason::CoreStuck);
+        }
+        // The kernel keeps a worker thread instead, and the core goes on.
+        Driver::Epoll => await_pause(&sights),
+    }
     holdup.end();
     while sights.recv_timeout(PATIENCE).unwrap() != Sight::End(7) {}
     stop(running);
 }
+
+on_both_drivers!(
+    a_core_that_stands_still_ends_the_process_although_it_cannot_say_so_itself,
+    a_core_whose_read_takes_long_turns_although_nothing_arrives,
+    a_core_that_the_kernel_keeps_while_it_takes_a_read_ends_the_process,
+);

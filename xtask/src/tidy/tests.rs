@@ -80,10 +80,7 @@ fn a_pure_crate_must_forbid_unsafe() {
 #[test]
 fn unsafe_outside_its_places_is_found() {
     let found = text_findings("shards/src/pump.rs", "fn f() { unsafe { g() } }\n");
-    assert_eq!(
-        found,
-        ["unsafe only in shards ring, buffer, net (rule 25)"]
-    );
+    assert_eq!(found, ["unsafe only in shards ring, buffer, net (rule 25)"]);
     assert!(text_findings("shards/src/ring.rs", "fn f() { unsafe { g() } }\n").is_empty());
 }
 

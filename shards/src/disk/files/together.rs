@@ -22,6 +22,7 @@ use super::waves::Waves;
 use super::{Done, FileRequest, Target, begin_create, carry_out};
 use crate::disk::io_error_of;
 use crate::mailbox::{FileDone, Letter};
+use crate::ring::Driver;
 
 /// Priority of compaction: cores and their helpers come first.
 const HOUSEKEEPING_NICE: i32 = 10;
@@ -45,12 +46,12 @@ pub(super) struct Helper {
 
 impl Helper {
     /// For the data directory `root`.
-    pub(super) fn new(root: PathBuf) -> Self {
+    pub(super) fn new(root: PathBuf, driver: Driver) -> Self {
         let whole = File::open(&root).ok().filter(is_flushed_whole);
         Self {
             root,
             whole,
-            filler: Filler::default(),
+            filler: Filler::Unmade(driver),
             housekeeping: None,
         }
     }
@@ -143,11 +144,10 @@ fn start_housekeeping(root: PathBuf) -> io::Result<Sender<FileRequest>> {
 }
 
 /// How files are laid out that grow together.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 enum Filler {
     /// Nobody asked yet.
-    #[default]
-    Unmade,
+    Unmade(Driver),
     /// Many at once.
     Waves(Box<Waves>),
     /// One after the other, because there is no ring.
@@ -157,8 +157,8 @@ enum Filler {
 impl Filler {
     /// Writes what is left of each file, or notes why not.
     fn lay_out(&mut self, growths: &mut [&mut Growth]) {
-        if matches!(self, Self::Unmade) {
-            *self = Self::open_ring();
+        if let Self::Unmade(driver) = *self {
+            *self = Self::open_ring(driver);
         }
         let Self::Waves(waves) = self else {
             growths.iter_mut().for_each(|growth| growth.lay_out());
@@ -173,8 +173,8 @@ impl Filler {
         }
     }
 
-    fn open_ring() -> Self {
-        match Waves::new() {
+    fn open_ring(driver: Driver) -> Self {
+        match Waves::new(driver) {
             Ok(waves) => Self::Waves(Box::new(waves)),
             Err(error) => {
                 tracing::warn!(%error, "no ring for files: they are laid out one after the other");

@@ -14,7 +14,8 @@ use model::limits::BLOCK_BYTES;
 
 use super::growth::{FILL_BYTES, Growth, zeros};
 use crate::buffer::AlignedBuffer;
-use crate::ring::{Completed, Operation, Ring};
+use crate::ring::operation::Fill;
+use crate::ring::{Completed, Driver, Operation, Ring};
 
 #[cfg(test)]
 mod tests;
@@ -44,10 +45,10 @@ impl Waves {
     /// A ring of the calling thread, which is the only one that may use it.
     ///
     /// # Errors
-    /// The kernel has no usable io_uring, or memory must not be locked.
-    pub(super) fn new() -> io::Result<Self> {
+    /// The system refuses the driver or lacks a resource.
+    pub(super) fn new(driver: Driver) -> io::Result<Self> {
         Ok(Self {
-            ring: Ring::new()?,
+            ring: Ring::new(driver)?,
             zeros: Arc::new(zeros(FILL_BYTES)),
         })
     }
@@ -91,14 +92,14 @@ impl Waves {
         }
         for step in &steps {
             if let Some(growth) = growths.get(step.index) {
-                self.ring.start(Operation::Fill {
+                self.ring.start(Operation::Fill(Fill {
                     index: step.index,
                     file: Arc::clone(growth.file()),
                     memory: Arc::clone(&self.zeros),
                     start: step.start,
                     len: u32::try_from(step.bytes).unwrap_or(u32::MAX),
                     position: growth.position(),
-                })?;
+                }))?;
             }
         }
         Ok(steps)

@@ -16,7 +16,7 @@ use model::time::{Instant, Now};
 
 use super::{Connection, Ending, Memory, Next};
 use crate::net::Turn;
-use crate::ring::{Completed, Ring};
+use crate::ring::{Completed, Driver, Ring};
 
 /// What the session does next.
 #[derive(Default)]
@@ -105,7 +105,7 @@ struct Stage {
 }
 
 impl Stage {
-    fn new(memory: usize) -> Self {
+    fn new(driver: Driver, memory: usize) -> Self {
         let (server, client) = UnixStream::pair().unwrap();
         let script = Rc::new(RefCell::new(Script::default()));
         let connection = Connection::new(
@@ -120,7 +120,7 @@ impl Stage {
             script,
             client,
             memory: Admission::new(memory),
-            ring: Ring::new().unwrap(),
+            ring: Ring::new(driver).unwrap(),
             commands: CommandSink::default(),
             now: Instant::ZERO,
         }
@@ -171,9 +171,8 @@ impl Stage {
 
 const LARGE: usize = 1 << 20;
 
-#[test]
-fn a_connection_without_requests_is_closed_after_ten_minutes() {
-    let mut stage = Stage::new(LARGE);
+fn a_connection_without_requests_is_closed_after_ten_minutes(driver: Driver) {
+    let mut stage = Stage::new(driver, LARGE);
     stage.serve().unwrap();
     stage.wait_for(599).unwrap();
     stage.send(b"request");
@@ -181,17 +180,15 @@ fn a_connection_without_requests_is_closed_after_ten_minutes() {
     assert!(matches!(stage.wait_for(1), Err(Ending::Idle)));
 }
 
-#[test]
-fn a_connection_with_an_unanswered_request_is_not_idle() {
-    let mut stage = Stage::new(LARGE);
+fn a_connection_with_an_unanswered_request_is_not_idle(driver: Driver) {
+    let mut stage = Stage::new(driver, LARGE);
     stage.script.borrow_mut().in_flight = 10;
     stage.serve().unwrap();
     stage.wait_for(5_000).unwrap();
 }
 
-#[test]
-fn a_client_that_does_not_read_is_closed_after_thirty_seconds() {
-    let mut stage = Stage::new(LARGE);
+fn a_client_that_does_not_read_is_closed_after_thirty_seconds(driver: Driver) {
+    let mut stage = Stage::new(driver, LARGE);
     stage.script.borrow_mut().output = Some(Bytes::from(vec![0; 64 << 20]));
     stage.serve().unwrap();
     let Some(Completed::Sent {
@@ -207,9 +204,8 @@ fn a_client_that_does_not_read_is_closed_after_thirty_seconds() {
     assert!(matches!(stage.wait_for(1), Err(Ending::Stalled)));
 }
 
-#[test]
-fn a_large_frame_waits_for_memory_before_it_is_read() {
-    let mut stage = Stage::new(LARGE);
+fn a_large_frame_waits_for_memory_before_it_is_read(driver: Driver) {
+    let mut stage = Stage::new(driver, LARGE);
     assert!(stage.memory.try_reserve(LARGE / 2));
     stage.serve().unwrap();
     stage.script.borrow_mut().frame = Some(LARGE);
@@ -229,9 +225,8 @@ fn a_large_frame_waits_for_memory_before_it_is_read() {
     );
 }
 
-#[test]
-fn memory_is_kept_until_the_request_is_answered() {
-    let mut stage = Stage::new(LARGE);
+fn memory_is_kept_until_the_request_is_answered(driver: Driver) {
+    let mut stage = Stage::new(driver, LARGE);
     stage.serve().unwrap();
     stage.script.borrow_mut().frame = Some(100_000);
     stage.send(&[1; 1000]);
@@ -247,9 +242,8 @@ fn memory_is_kept_until_the_request_is_answered() {
     assert_eq!(stage.memory.used(), 0);
 }
 
-#[test]
-fn a_full_session_is_not_read_and_is_fed_when_it_has_room() {
-    let mut stage = Stage::new(LARGE);
+fn a_full_session_is_not_read_and_is_fed_when_it_has_room(driver: Driver) {
+    let mut stage = Stage::new(driver, LARGE);
     stage.serve().unwrap();
     stage.script.borrow_mut().is_full = true;
     stage.send(b"early");
@@ -266,9 +260,8 @@ fn a_full_session_is_not_read_and_is_fed_when_it_has_room() {
     assert_eq!(stage.script.borrow().fed, 5);
 }
 
-#[test]
-fn a_session_error_ends_the_connection_after_its_output() {
-    let mut stage = Stage::new(LARGE);
+fn a_session_error_ends_the_connection_after_its_output(driver: Driver) {
+    let mut stage = Stage::new(driver, LARGE);
     stage.serve().unwrap();
     stage.script.borrow_mut().fails = true;
     stage.script.borrow_mut().output = Some(Bytes::from_static(b"last words"));
@@ -289,9 +282,8 @@ fn a_session_error_ends_the_connection_after_its_output() {
     );
 }
 
-#[test]
-fn a_session_timer_is_armed_once_and_fires() {
-    let mut stage = Stage::new(LARGE);
+fn a_session_timer_is_armed_once_and_fires(driver: Driver) {
+    let mut stage = Stage::new(driver, LARGE);
     let at = Instant::ZERO.after(Duration::from_secs(3));
     stage.script.borrow_mut().timeout = Some(at);
     let [session, inspect] = stage.serve().unwrap().timers;
@@ -303,3 +295,14 @@ fn a_session_timer_is_armed_once_and_fires() {
     stage.wait_for(3).unwrap();
     assert_eq!(stage.script.borrow().timeouts, 1);
 }
+
+on_both_drivers!(
+    a_connection_without_requests_is_closed_after_ten_minutes,
+    a_connection_with_an_unanswered_request_is_not_idle,
+    a_client_that_does_not_read_is_closed_after_thirty_seconds,
+    a_large_frame_waits_for_memory_before_it_is_read,
+    memory_is_kept_until_the_request_is_answered,
+    a_full_session_is_not_read_and_is_fed_when_it_has_room,
+    a_session_error_ends_the_connection_after_its_output,
+    a_session_timer_is_armed_once_and_fires,
+);

@@ -10,10 +10,11 @@ use storage::{FileKey, FileOp, IoError, IoId, IoOutcome};
 use super::{Filler, Helper, TOGETHER_MIN, is_flushed_whole};
 use crate::disk::files::{FileRequest, Target};
 use crate::mailbox::{Letter, mailbox};
+use crate::ring::Driver;
 use crate::waker::Waker;
 
 /// Has `count` files made in `root` and gives the outcomes.
-fn make(root: &Path, whole: Option<std::fs::File>, count: usize) -> Vec<IoOutcome> {
+fn make(driver: Driver, root: &Path, whole: Option<std::fs::File>, count: usize) -> Vec<IoOutcome> {
     let (reply, mailbox) = mailbox(Arc::new(Waker::new().unwrap()));
     let requests = (0..count as u64).map(|number| FileRequest {
         id: IoId(number),
@@ -27,7 +28,7 @@ fn make(root: &Path, whole: Option<std::fs::File>, count: usize) -> Vec<IoOutcom
         reply: reply.clone(),
     });
     let root = root.to_owned();
-    let filler = Filler::default();
+    let filler = Filler::Unmade(driver);
     Helper {
         root,
         whole,
@@ -57,31 +58,39 @@ fn unflushable(root: &Path) -> std::fs::File {
         .unwrap()
 }
 
-#[test]
-fn a_flush_that_fails_fails_every_file_of_its_batch_and_leaves_none() {
+fn a_flush_that_fails_fails_every_file_of_its_batch_and_leaves_none(driver: Driver) {
     let root = tempfile::tempdir().unwrap();
-    let outcomes = make(root.path(), Some(unflushable(root.path())), TOGETHER_MIN);
+    let outcomes = make(
+        driver,
+        root.path(),
+        Some(unflushable(root.path())),
+        TOGETHER_MIN,
+    );
     assert_eq!(outcomes.len(), TOGETHER_MIN);
     let is_failed = |outcome: &IoOutcome| matches!(outcome, IoOutcome::Failed(IoError::Device(_)));
     assert!(outcomes.iter().all(is_failed), "{outcomes:?}");
     assert_eq!(files(root.path()), 0);
 }
 
-#[test]
-fn few_files_are_flushed_each_by_itself() {
+fn few_files_are_flushed_each_by_itself(driver: Driver) {
     let root = tempfile::tempdir().unwrap();
     let count = TOGETHER_MIN - 1;
-    let outcomes = make(root.path(), Some(unflushable(root.path())), count);
+    let outcomes = make(driver, root.path(), Some(unflushable(root.path())), count);
     let is_done = |outcome: &IoOutcome| matches!(outcome, IoOutcome::Done { len: 4_096 });
     assert!(outcomes.iter().all(is_done), "{outcomes:?}");
     assert_eq!(files(root.path()), count);
 }
 
-#[test]
-fn file_systems_that_may_not_flush_everything_are_not_asked_to() {
+fn file_systems_that_may_not_flush_everything_are_not_asked_to(driver: Driver) {
     assert!(!is_flushed_whole(&std::fs::File::open("/proc").unwrap()));
     let root = tempfile::tempdir().unwrap();
-    let outcomes = make(root.path(), None, 2 * TOGETHER_MIN);
+    let outcomes = make(driver, root.path(), None, 2 * TOGETHER_MIN);
     let is_done = |outcome: &IoOutcome| matches!(outcome, IoOutcome::Done { len: 4_096 });
     assert!(outcomes.iter().all(is_done), "{outcomes:?}");
 }
+
+on_both_drivers!(
+    a_flush_that_fails_fails_every_file_of_its_batch_and_leaves_none,
+    few_files_are_flushed_each_by_itself,
+    file_systems_that_may_not_flush_everything_are_not_asked_to,
+);

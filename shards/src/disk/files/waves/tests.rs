@@ -10,6 +10,7 @@ use rustix::fs::{MemfdFlags, SealFlags, fcntl_add_seals, memfd_create};
 
 use super::super::growth::{FILL_BYTES, Growth};
 use super::{WRITES_MAX, Waves};
+use crate::ring::Driver;
 
 /// The head of the file with this number.
 fn head(number: usize) -> Vec<u8> {
@@ -33,10 +34,9 @@ fn expected(number: usize, len: usize) -> Vec<u8> {
     contents
 }
 
-#[test]
-fn every_file_has_its_own_head_and_zeros_whatever_wave_it_is_in() {
+fn every_file_has_its_own_head_and_zeros_whatever_wave_it_is_in(driver: Driver) {
     let root = tempfile::tempdir().unwrap();
-    let mut waves = Waves::new().unwrap();
+    let mut waves = Waves::new(driver).unwrap();
     // More than one wave by number, and by bytes.
     let lens: Vec<usize> = (0..3 * WRITES_MAX + 1)
         .map(|number| match number % 16 {
@@ -67,8 +67,7 @@ fn every_file_has_its_own_head_and_zeros_whatever_wave_it_is_in() {
     assert_eq!(bare, [0; 77_824]);
 }
 
-#[test]
-fn a_file_that_cannot_be_written_fails_alone_and_goes_back() {
+fn a_file_that_cannot_be_written_fails_alone_and_goes_back(driver: Driver) {
     let root = tempfile::tempdir().unwrap();
     let read_only = memfd_create("read_only", MemfdFlags::ALLOW_SEALING).unwrap();
     let read_only = Arc::new(File::from(read_only));
@@ -77,7 +76,7 @@ fn a_file_that_cannot_be_written_fails_alone_and_goes_back() {
     fcntl_add_seals(&*read_only, SealFlags::WRITE).unwrap();
     let mut growths = vec![refused];
     growths.extend((1..5).map(|number| new_file(root.path(), number, 77_824)));
-    lay_out(&mut Waves::new().unwrap(), &mut growths);
+    lay_out(&mut Waves::new(driver).unwrap(), &mut growths);
     for (number, growth) in growths.into_iter().enumerate() {
         let finished = growth.finish(|_| Ok(()));
         if number == 0 {
@@ -105,3 +104,8 @@ fn what_a_write_left_is_written_singly() {
         assert!(contents == expected(number, 77_824), "{result:?}");
     }
 }
+
+on_both_drivers!(
+    every_file_has_its_own_head_and_zeros_whatever_wave_it_is_in,
+    a_file_that_cannot_be_written_fails_alone_and_goes_back,
+);
