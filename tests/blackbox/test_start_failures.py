@@ -1,11 +1,9 @@
 """Starts that cannot succeed: each says its own cause, and the fix is about that cause."""
 
-import ctypes
 import os
 import pathlib
 import resource
 import socket
-import struct
 import subprocess
 import tempfile
 
@@ -41,24 +39,7 @@ def limited(which, count):
     return {"preexec_fn": lambda: resource.setrlimit(which, (count, count))}
 
 
-def without_io_uring(errno):
-    """Forbids io_uring_setup as a sandbox does: a filter of four instructions."""
-    allow, refuse, nr_setup = 0x7FFF0000, 0x00050000 | errno, 425
-    code = [(0x20, 0, 0, 0), (0x15, 0, 1, nr_setup), (0x06, 0, 0, refuse), (0x06, 0, 0, allow)]
-    program = b"".join(struct.pack("HBBI", *line) for line in code)
-    libc = ctypes.CDLL(None, use_errno=True)
-
-    def forbid():
-        lines = ctypes.create_string_buffer(program)
-        filtered = ctypes.create_string_buffer(struct.pack("HxxxxxxP", len(code), ctypes.addressof(lines)))
-        assert libc.prctl(38, 1, 0, 0, 0) == 0, "PR_SET_NO_NEW_PRIVS"
-        assert libc.prctl(22, 2, filtered, 0, 0) == 0, "PR_SET_SECCOMP"
-
-    return {"preexec_fn": forbid}
-
-
 def test_limits_of_the_process_are_to_be_raised(home):
-    check(home, SERVE, 1, "may lock 65536 bytes", "ulimit -l", **limited(resource.RLIMIT_MEMLOCK, 65536))
     check(home, SERVE, 1, "may have 40 open files", "ulimit -n", **limited(resource.RLIMIT_NOFILE, 40))
 
 
@@ -69,16 +50,8 @@ def test_a_soft_limit_that_is_too_low_is_raised_by_the_broker(home):
 
     with Plain(home, *SERVE, preexec_fn=lower) as broker:
         broker.serves()
+        assert not broker.said("io_uring is unavailable")
         broker.stop()
-
-
-@pytest.mark.parametrize("errno, code, why, fix", [
-    (1, 4, "not permitted", "sysctl kernel.io_uring_disabled=0"), (38, 1, "not implemented", "Linux 5.15"),
-])
-def test_a_sandbox_without_io_uring_is_told_as_such(home, errno, code, why, fix):
-    check(home, SERVE, code, "io_uring: ", fix, **without_io_uring(errno))
-    doctor = subprocess.run([binary(), "doctor"], cwd=home, capture_output=True, text=True, **without_io_uring(errno))
-    assert doctor.returncode == 1 and why in doctor.stdout
 
 
 def test_a_path_that_cannot_be_a_data_directory_says_why(home):

@@ -73,7 +73,7 @@ def test_dev_says_in_twelve_lines_what_matters_and_its_commands_work(tmp_path, l
     rows = sum(max(1, -(-len(line) // COLUMNS)) for line in said)
     text = "\n".join(said)
     assert rows <= LINES_MAX, text
-    for word in ("RapidMQ 0.", "http://", "9092" if listen != "[::1]:0" else "[::1]:", "because", "data", "durability", "no TLS"):
+    for word in ("RapidMQ 0.", "http://", "9092" if listen != "[::1]:0" else "[::1]:", "because", "data", "durability", "no TLS", "I/O driver: "):
         assert word in text, text
     assert ("INSECURE" in text) == (listen == "0.0.0.0:9092"), text
     assert ("until it ends" in text) == (data is None), text

@@ -103,6 +103,18 @@ const STAGES: &[Stage] = &[
         ],
     },
     Stage {
+        name: "epoll driver",
+        turn: 1,
+        looks_at: &[
+            "control/",
+            "shards/",
+            "src/",
+            "storage/",
+            "tests/blackbox/",
+            "tests/powercut/",
+        ],
+    },
+    Stage {
         name: "ratchet",
         turn: 2,
         looks_at: &[
