@@ -5,6 +5,7 @@
 //! Invariants: an object never changes; each change of metadata makes a new one.
 //! Source: docs/design/gateway.md#structure.
 
+use bytes::Bytes;
 use model::ids::{PartitionId, ShardId};
 
 use crate::access::{Operation, Policy, Principal, Resource};
@@ -30,6 +31,9 @@ pub trait Catalogue: Send + Sync {
 
     /// Number of partitions of all topics.
     fn partition_count(&self) -> u64;
+
+    /// All metadata as a snapshot. It includes the verifiers of passwords and tokens.
+    fn snapshot(&self) -> Bytes;
 
     /// Whether the login of a principal still holds: its user or token was not removed.
     fn knows(&self, principal: &Principal) -> bool;

@@ -246,6 +246,10 @@ problems! {
     BENCHMARK_SECURED = "RMQ-7011" 409 "a secured broker cannot measure itself",
         "the load generator is a Kafka client and needs credentials of its own",
         "run `rapidmq bench scale --report report.html` with --authority, --as and --password-file";
+    /// The broker does not hold the cut of this backup any more.
+    NO_SUCH_BACKUP = "RMQ-7030" 404 "no such backup is running",
+        "it has ended, it read nothing for two minutes, newer backups displaced it, or the broker restarted",
+        "start the backup again; it reuses the segments that it has saved";
 }
 
 /// One occurrence of a problem.

@@ -1,13 +1,14 @@
 //! Paged listings of a shard's partitions and groups, for lists, metrics and alerts.
 //!
 //! Owns: [`SurveyCommand`] and [`SurveyReply`].
-//! Never: changes anything, or makes a shard walk everything at once.
+//! Never: changes data, or makes a shard walk everything at once.
 //! Invariants: rows are sorted, so the caller resumes after the last one; rows created or deleted
 //! meanwhile may be missing.
 //! Source: docs/design/gateway.md#meters.
 
 use model::ids::{PartitionId, ShardId, TopicPartition};
 use model::offset::Offset;
+use model::time::Instant;
 
 use crate::error::GroupError;
 use crate::group::GroupState;
@@ -46,6 +47,15 @@ pub enum SurveyCommand {
         /// Rows and commits wanted at most; a shard gives [`model::limits::guest::SURVEY_COMMITS_MAX`] at most.
         commits_max: usize,
     },
+    /// Holds back work that would make a backup inconsistent, in place of any earlier hold.  Reply: [`SurveyReply::Held`].
+    Hold {
+        /// The shard asked.
+        shard: ShardId,
+        /// No transaction gets its first marker before this instant.
+        markers_until: Option<Instant>,
+        /// No log is compacted before this instant.
+        compaction_until: Option<Instant>,
+    },
 }
 
 /// Replies to listing commands.
@@ -60,6 +70,11 @@ pub enum SurveyReply {
     Space(Option<(u64, u64)>),
     /// To `Groups`: the rows, and the cursor if there are more.
     Groups(Result<(Vec<GroupRow>, Option<GroupPlace>), GroupError>),
+    /// To `Hold`.
+    Held {
+        /// Every transaction that this shard coordinates has all its markers or none.
+        is_settled: bool,
+    },
 }
 
 /// One partition.
@@ -71,6 +86,8 @@ pub struct PartitionRow {
     pub log_start: Offset,
     /// Next offset after the last readable record.
     pub high_watermark: Offset,
+    /// Compaction has changed no batch from this offset on.
+    pub compacted_upto: Offset,
     /// Bytes that its records take, in files and in memory.
     pub bytes: u64,
     /// Largest timestamp of its records, ms; `None` without records, or if it is not known yet.
@@ -123,6 +140,7 @@ impl SurveyCommand {
             Self::Partitions { shard, .. }
             | Self::Bytes { shard, .. }
             | Self::Space { shard }
+            | Self::Hold { shard, .. }
             | Self::Groups { shard, .. } => *shard,
         }
     }
@@ -134,6 +152,7 @@ impl SurveyCommand {
             Self::Partitions { .. } => SurveyReply::Partitions(Vec::new()),
             Self::Bytes { .. } => SurveyReply::Bytes(Vec::new()),
             Self::Space { .. } => SurveyReply::Space(None),
+            Self::Hold { .. } => SurveyReply::Held { is_settled: false },
             Self::Groups { .. } => SurveyReply::Groups(Err(error)),
         }
     }

@@ -41,7 +41,7 @@ use storage::{Alarm, Io, IoId, IoOutcome, LogId, Store, StoreEvent};
 
 use crate::config::BrokerConfig;
 use crate::coordinator::Host;
-use crate::deadlines::Deadlines;
+use crate::deadlines::{Deadlines, TimerId};
 use crate::group::{GroupConfig, Groups};
 use crate::login::Logins;
 use crate::metadata::{Image, telemetry};
@@ -149,6 +149,8 @@ enum Due {
     Weighing,
     /// The audit log is signed.
     AuditHead,
+    /// A backup has held transaction markers back for too long.
+    MarkerHold,
     /// The orderly stop begins.
     Stop,
 }
@@ -163,6 +165,7 @@ pub struct Shard {
     groups: Host<Groups>,
     transactions: Host<Transactions>,
     errands: Errands,
+    marker_hold: Option<TimerId>,
     deadlines: Deadlines<Due>,
     retries: Retries,
     proposals: Proposals,
@@ -213,6 +216,7 @@ impl Shard {
             groups: Host::new(groups),
             transactions: Host::new(transactions),
             errands: Errands::default(),
+            marker_hold: None,
             deadlines: Deadlines::default(),
             retries: Retries::default(),
             proposals: Proposals::default(),
@@ -326,7 +330,7 @@ impl Shard {
             }
             Command::Acl(command) => self.handle_acl_command(now, origin, command),
             Command::Audit(command) => self.handle_audit_command(now, origin, command),
-            Command::Survey(command) => self.handle_survey_command(origin, command),
+            Command::Survey(command) => self.handle_survey_command(now, origin, command),
             Command::Quota(command) => self.handle_quota_command(now, origin, command),
             Command::Login(command) => self.handle_login_command(now, origin, command),
             Command::Producer(ProducerCommand::InitId) => {
@@ -366,6 +370,7 @@ impl Shard {
                 Due::ProducerId(origin) => self.expire_producer_id(origin),
                 Due::Weighing => self.weigh(now),
                 Due::AuditHead => self.sign_chain(now),
+                Due::MarkerHold => self.release_markers(now),
                 Due::Stop => self.begin_stop(now),
             }
         }

@@ -16,7 +16,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use api::Origin;
 use api::error::TransactionError;
@@ -50,6 +50,10 @@ pub struct Transactions {
     desk: Desk<Then, TimerKey>,
     /// Markers that are wanted and not asked for yet.
     markings: VecDeque<Marking>,
+    /// Number of markers that are wanted and not durable yet.
+    unmarked: usize,
+    /// While a backup takes its cut: the ids whose markers wait for it.
+    held: Option<BTreeSet<String>>,
 }
 
 impl Transactions {
@@ -64,6 +68,8 @@ impl Transactions {
             freed: 0,
             desk: Desk::new(WRITE_SERIES),
             markings: VecDeque::new(),
+            unmarked: 0,
+            held: None,
         }
     }
 
@@ -150,6 +156,10 @@ impl Guest for Transactions {
             .known
             .extract_if(.., |_, one| one.partition == partition);
         for (id, transaction) in gone {
+            self.unmarked -= transaction.unmarked.len();
+            if let Some(held) = &mut self.held {
+                held.remove(&id);
+            }
             self.slots -= config::slots(&id);
             transaction.abandon(&mut self.desk);
         }

@@ -24,6 +24,7 @@ use tokio::sync::Semaphore;
 
 use crate::access::Access;
 use crate::alerts::Alerts;
+use crate::backups::Backups;
 use crate::benchmarks::Benchmarks;
 use crate::changes::Changes;
 use crate::clock;
@@ -64,6 +65,7 @@ pub(crate) struct Desk {
     pub(crate) label: Label,
     pub(crate) history: RefCell<History>,
     pub(crate) changes: Changes,
+    pub(crate) backups: Backups,
     pub(crate) benchmarks: Benchmarks,
     pub(crate) hub: Hub,
     pub(crate) alerts: Alerts,
@@ -114,6 +116,7 @@ impl Desk {
             label: config.label,
             history: RefCell::default(),
             changes: Changes::default(),
+            backups: Backups::default(),
             benchmarks: Benchmarks::default(),
             hub: Hub::default(),
             alerts: Alerts::default(),

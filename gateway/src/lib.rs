@@ -12,6 +12,7 @@ mod access;
 mod alerts;
 mod answer;
 mod ask;
+mod backups;
 mod benchmarks;
 mod body;
 mod broker;

@@ -253,7 +253,7 @@ impl Tables {
     }
 }
 
-async fn take_partitions(
+pub(crate) async fn take_partitions(
     cores: &Cores,
     shard: ShardId,
     into: &mut BTreeMap<TopicPartition, PartitionRow>,

@@ -214,6 +214,14 @@ pub mod http {
     pub const FILTER_LETTERS_MAX: usize = 1_024;
     /// Searches at a time.
     pub const SEARCHES_MAX: usize = 4;
+    /// Backups at a time. A further one displaces the one that has been idle longest, which was probably killed.
+    pub const BACKUPS_MAX: usize = 16;
+    /// How long a backup may read nothing. A killed backup holds compaction back this long.
+    pub const BACKUP_IDLE_MAX: Duration = Duration::from_secs(120);
+    /// How long transaction markers wait for the cut of a backup at most: well below the request timeouts of clients.
+    pub const BACKUP_CUT_TIME_MAX: Duration = Duration::from_secs(5);
+    /// Bytes after which one read of a backup ends: enough to hide the round trip to another machine.
+    pub const BACKUP_READ_BYTES_MAX: u32 = 4 << 20;
     /// Maximum duration of a streamed search.
     pub const SEARCH_TIME_MAX: Duration = Duration::from_secs(900);
     /// Benchmarks that are remembered.

@@ -10,8 +10,10 @@ use std::ops::Bound;
 use api::Catalogue;
 use api::access::{Operation, Policy, Principal, Resource};
 use api::metadata::{BrokerEndpoint, TopicKey, TopicView};
+use bytes::Bytes;
 use model::ids::{PartitionId, ShardId};
 
+use super::codec::encode_image;
 use super::view::topic_view;
 use super::{Image, shard_of};
 
@@ -44,6 +46,10 @@ impl Catalogue for Image {
 
     fn partition_count(&self) -> u64 {
         self.partition_count()
+    }
+
+    fn snapshot(&self) -> Bytes {
+        encode_image(self)
     }
 
     fn knows(&self, principal: &Principal) -> bool {

@@ -9,12 +9,18 @@ use api::survey::PartitionRow;
 use api::{Origin, SurveyCommand, SurveyReply};
 use model::ids::TopicPartition;
 use model::limits::guest::{SURVEY_COMMITS_MAX, SURVEY_ROWS_MAX};
+use model::time::{Instant, Now};
 use storage::LogId;
 
-use super::Shard;
+use super::{Due, Shard};
 
 impl Shard {
-    pub(super) fn handle_survey_command(&mut self, origin: Origin, command: SurveyCommand) {
+    pub(super) fn handle_survey_command(
+        &mut self,
+        now: Now,
+        origin: Origin,
+        command: SurveyCommand,
+    ) {
         let reply = match command {
             SurveyCommand::Partitions {
                 after, rows_max, ..
@@ -40,8 +46,36 @@ impl Shard {
                 let commits_max = commits_max.min(SURVEY_COMMITS_MAX);
                 SurveyReply::Groups(groups.survey(served, after.as_ref(), commits_max))
             }
+            SurveyCommand::Hold {
+                markers_until,
+                compaction_until,
+                ..
+            } => {
+                self.store.hold_compaction(compaction_until);
+                self.hold_markers(now, markers_until);
+                // A coordinator that still loads may find a transaction that a crash left half marked.
+                let is_loaded = self.transactions.check_all().is_ok();
+                let is_settled = is_loaded && !self.transactions.guest().is_marking();
+                SurveyReply::Held { is_settled }
+            }
         };
         self.reply(origin, reply);
+    }
+
+    fn hold_markers(&mut self, now: Now, until: Option<Instant>) {
+        if let Some(timer) = self.marker_hold.take() {
+            self.deadlines.cancel(timer);
+        }
+        let Some(until) = until else {
+            return self.release_markers(now);
+        };
+        self.marker_hold = Some(self.deadlines.insert(until, Due::MarkerHold));
+        self.transactions.guest_mut().hold_markers();
+    }
+
+    pub(super) fn release_markers(&mut self, now: Now) {
+        self.marker_hold = None;
+        self.transactions.guest_mut().release_markers(now);
     }
 
     fn row(&self, tp: TopicPartition, log: LogId) -> Option<PartitionRow> {
@@ -52,6 +86,7 @@ impl Shard {
             partition: tp,
             log_start: visible.log_start,
             high_watermark: visible.high_watermark,
+            compacted_upto: self.store.compacted_upto(log),
             bytes: extent.bytes,
             newest: extent.newest,
             traffic: partition.traffic,

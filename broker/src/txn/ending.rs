@@ -96,9 +96,29 @@ impl Transactions {
         }
         let partitions = transaction.stored.partitions.iter().cloned();
         let unmarked = partitions.map(|partition| (partition, IsTold::Later));
+        self.unmarked -= transaction.unmarked.len();
         transaction.unmarked = unmarked.collect();
+        self.unmarked += transaction.unmarked.len();
         self.tell(id);
         self.complete(now, id);
+    }
+
+    /// Transactions that are decided from now on get no marker until [`Self::release_markers`].
+    pub fn hold_markers(&mut self) {
+        self.held.get_or_insert_default();
+    }
+
+    /// Ends a hold, if there is one.
+    pub fn release_markers(&mut self, now: Now) {
+        for id in self.held.take().unwrap_or_default() {
+            self.mark(now, &id);
+        }
+    }
+
+    /// Whether a transaction may have only some of its markers.
+    #[must_use]
+    pub const fn is_marking(&self) -> bool {
+        self.unmarked > 0
     }
 
     /// Requests the markers that are not in flight.
@@ -132,7 +152,7 @@ impl Transactions {
             return;
         };
         if is_over(&result) {
-            transaction.unmarked.remove(partition);
+            self.unmarked -= usize::from(transaction.unmarked.remove(partition).is_some());
             return self.complete(now, id);
         }
         if let Some(is_told) = transaction.unmarked.get_mut(partition) {
@@ -216,7 +236,12 @@ impl Transactions {
         transaction.written(write);
         match then.next {
             Next::Nothing => {}
-            Next::Mark => self.mark(now, &then.id),
+            Next::Mark => match &mut self.held {
+                Some(held) => {
+                    held.insert(then.id.clone());
+                }
+                None => self.mark(now, &then.id),
+            },
             // If the id was used meanwhile, a new record follows the tombstone.
             Next::Forget if transaction.is_settled() => {
                 if let Some(transaction) = self.known.remove(&then.id) {

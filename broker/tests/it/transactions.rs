@@ -14,10 +14,11 @@ use api::partition::{Append, Fetch, Fetched, Isolation, OffsetQuery, Uncommitted
 use api::transaction::{Begin, End, Enrolment, Identity, Membership, Wanted};
 use api::{
     Command, CoordinatorCommand, CoordinatorReply, GroupCommand, GroupReply, Origin,
-    PartitionCommand, PartitionReply, Reply, TransactionCommand, TransactionReply,
+    PartitionCommand, PartitionReply, Reply, SurveyCommand, SurveyReply, TransactionCommand,
+    TransactionReply,
 };
 use model::batch::{BatchBuilder, BatchProducer, Batches, NewRecord};
-use model::ids::BatchSequence;
+use model::ids::{BatchSequence, ShardId};
 
 use crate::ask::{append, fetch, named};
 use crate::disk::Hold;
@@ -352,4 +353,56 @@ fn retention_keeps_the_records_of_an_open_transaction() {
     rig.pass(Duration::from_secs(30));
     let earliest = rig.list("t", OffsetQuery::Earliest).unwrap();
     assert_eq!(earliest.offset.map(|at| at.get()), Some(0));
+}
+
+/// Holds markers back for so long, or releases them; tells whether no transaction is half marked.
+fn hold_markers(rig: &mut Rig, millis: Option<u64>) -> bool {
+    let hold = SurveyCommand::Hold {
+        shard: ShardId::new(0),
+        markers_until: millis.map(|millis| rig.deadline(millis)),
+        compaction_until: None,
+    };
+    matches!(
+        rig.ask(hold.into()),
+        Reply::Survey(SurveyReply::Held { is_settled: true })
+    )
+}
+
+fn rig_with_a_held_commit() -> Rig {
+    let mut rig = rig();
+    let producer = begin(&mut rig);
+    write(&mut rig, producer, 0).unwrap();
+    assert!(hold_markers(&mut rig, Some(5_000)));
+    end(&mut rig, producer, Wanted::Commit).unwrap();
+    assert!(hold_markers(&mut rig, Some(5_000)));
+    assert_eq!(read(&mut rig), [0; 0]);
+    rig
+}
+
+#[test]
+fn a_commit_that_a_backup_holds_goes_on_after_the_release_the_deadline_or_a_crash() {
+    let endings: [fn(&mut Rig); 3] = [
+        |rig| {
+            hold_markers(rig, None);
+        },
+        |rig| rig.pass(Duration::from_secs(6)),
+        Rig::restart,
+    ];
+    for ending in endings {
+        let mut rig = rig_with_a_held_commit();
+        ending(&mut rig);
+        assert_eq!(read(&mut rig), [0]);
+    }
+}
+
+#[test]
+fn a_backup_waits_for_markers_that_are_on_their_way() {
+    let mut rig = rig_with_a_held_commit();
+    rig.disk.hold = Hold::Writes;
+    hold_markers(&mut rig, None);
+    assert!(!hold_markers(&mut rig, Some(5_000)));
+    rig.disk.hold = Hold::Nothing;
+    rig.release();
+    assert!(hold_markers(&mut rig, Some(5_000)));
+    assert_eq!(read(&mut rig), [0]);
 }

@@ -18,8 +18,8 @@ use crate::ask::Ask;
 use crate::security::{acls, audit, roles, tokens, users};
 use crate::topics::CHANGE;
 use crate::{
-    alerts, benchmarks, broker, changes, configs, doctor, events, groups, history, openapi,
-    records, security, topics,
+    alerts, backups, benchmarks, broker, changes, configs, doctor, events, groups, history,
+    openapi, records, security, topics,
 };
 
 type Answering = Pin<Box<dyn Future<Output = Result<Answer, Problem>>>>;
@@ -87,6 +87,7 @@ const SEE_GROUP: Needs = Needs::Right(Operation::Describe, On::Group);
 const READ_GROUP: Needs = Needs::Right(Operation::Read, On::Group);
 const DELETE_GROUP: Needs = Needs::Right(Operation::Delete, On::Group);
 const DELETE_OFFSETS: Needs = Needs::Both(&DELETE_GROUP, &READ_TOPIC);
+const BACK_UP_TOPIC: Needs = Needs::Both(&ALTER_CLUSTER, &READ_TOPIC);
 const READ_AUDIT: Needs = Needs::Right(Operation::Read, On::Audit);
 
 pub(super) const ROUTES: &[Route] = &[
@@ -110,6 +111,9 @@ pub(super) const ROUTES: &[Route] = &[
     route!(POST "/v1/sinks/{}/test" ALTER_CLUSTER &[], alerts::try_sink, "TEST_SINK"),
     route!(GET "/v1/doctor" SEE_CLUSTER &[], doctor::look),
     route!(POST "/v1/doctor/bundle" ALTER_CLUSTER &[], doctor::bundle, "EXPORT_BUNDLE"),
+    route!(POST "/v1/backups" ALTER_CLUSTER &[], backups::begin, "BEGIN_BACKUP"),
+    route!(GET "/v1/backups/{}/topics/{}" BACK_UP_TOPIC backups::READ, backups::read),
+    route!(POST "/v1/backups/{}/end" ALTER_CLUSTER &[], backups::end, "END_BACKUP"),
     route!(GET "/v1/benchmarks" SEE_CLUSTER &[], now |ask| Ok(benchmarks::list(ask))),
     route!(POST "/v1/benchmarks" ALTER_CLUSTER &[], benchmarks::start, "START_BENCHMARK"),
     route!(GET "/v1/benchmarks/{}" SEE_CLUSTER benchmarks::READ, now benchmarks::read),

@@ -33,7 +33,7 @@ pub(super) fn survey(judge: &mut Judge<'_>, command: &SurveyCommand) -> Ruling {
         SurveyCommand::Partitions { .. }
         | SurveyCommand::Bytes { .. }
         | SurveyCommand::Space { .. } => needs(judge, Describe, Cluster),
-        SurveyCommand::Groups { .. } => broker_only(judge),
+        SurveyCommand::Groups { .. } | SurveyCommand::Hold { .. } => broker_only(judge),
     }
 }
 

@@ -213,6 +213,7 @@ fn there_is_one_directory_with_the_bytes_of_each_partition() {
                 .unwrap_or_default()
                 .into_iter()
                 .map(|index| PartitionRow {
+                    compacted_upto: Offset::ZERO,
                     partition: TopicPartition {
                         topic: topic("a").id,
                         partition: PartitionId::new(index),
