@@ -18,6 +18,7 @@ mod owners;
 pub mod placement;
 pub mod plan;
 pub mod quotas;
+pub mod restored;
 pub mod settings;
 pub mod telemetry;
 pub mod tokens;

@@ -13,6 +13,7 @@ mod directory;
 mod handle;
 mod mailbox;
 mod runtime;
+mod seed;
 mod service;
 mod settings;
 mod voter;
@@ -21,6 +22,7 @@ mod waiting;
 pub use check::{MetadataFinding, MetadataSeverity, check};
 pub use handle::{ControlHandle, start};
 pub use mailbox::Port;
+pub use seed::seed;
 pub use settings::{ControlConfig, ControlError, FatalFn, FirstUserFn, ImageFn};
 
 #[cfg(test)]

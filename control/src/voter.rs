@@ -61,7 +61,7 @@ pub(crate) struct Voter {
 impl Voter {
     /// Opens the directory, judges what is in it, loads the snapshot. Blocks.
     pub(crate) fn open(config: &ControlConfig, runtime: Rc<Runtime>) -> Result<Self, ControlError> {
-        let identity = identity(config);
+        let identity = identity(config.broker.broker, &config.broker.cluster_id);
         let first = bootstrap(&identity, &[identity.node]);
         let mut directory = RaftDirectory::open(&config.data_dir, &first)?;
         let restored = restore(&directory.load()?, &identity)?;
@@ -297,10 +297,10 @@ impl Voter {
 }
 
 /// Raft ids start at one and broker ids at zero.
-fn identity(config: &ControlConfig) -> Identity {
+pub(crate) fn identity(broker: BrokerId, cluster: &str) -> Identity {
     Identity {
-        node: u64::from(config.broker.broker.get()) + 1,
-        cluster: config.broker.cluster_id.clone(),
+        node: u64::from(broker.get()) + 1,
+        cluster: cluster.to_owned(),
     }
 }
 

@@ -96,14 +96,29 @@ pub enum RestoreError {
 /// The first files of a new node: both hard-state slots. The directory must be put in place as a whole.
 #[must_use]
 pub fn bootstrap(identity: &Identity, voters: &[u64]) -> Vec<Write> {
+    hard_states(identity, voters, None)
+}
+
+/// The first files of a new node whose history is a snapshot. The directory must be put in place as a whole.
+#[must_use]
+pub fn bootstrap_from(identity: &Identity, snapshot: &Snapshot) -> Vec<Write> {
+    let mut writes = hard_states(identity, &snapshot.voters, Some(snapshot));
+    writes.push(Write::Replace {
+        name: snapshot_name(snapshot.index),
+        bytes: snapshot.encode(),
+    });
+    writes
+}
+
+fn hard_states(identity: &Identity, voters: &[u64], snapshot: Option<&Snapshot>) -> Vec<Write> {
     let mut sorted = voters.to_vec();
     sorted.sort_unstable();
     let state = |sequence| HardState {
         sequence,
         identity: identity.clone(),
-        term: 0,
+        term: snapshot.map_or(0, |snapshot| snapshot.term),
         vote: 0,
-        commit: 0,
+        commit: snapshot.map_or(0, |snapshot| snapshot.index),
         log_sequence: 0,
         voters: sorted.clone(),
     };

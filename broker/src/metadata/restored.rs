@@ -1,0 +1,68 @@
+//! The metadata of a node that is restored from a backup.
+//!
+//! Owns: the differences between the saved image and the restored one.
+//! Never: changes users, ACLs, quotas or topic ids.
+//! Invariants: producer ids and leader epochs lie beyond those that the old node used after the backup.
+//! Source: docs/backup.md#after-a-restore.
+
+use std::collections::BTreeSet;
+
+use api::audit::AUDIT_TOPIC;
+use model::ids::TopicId;
+use model::offset::LeaderEpoch;
+
+use super::{Image, TopicState};
+
+/// Producer ids that are skipped at least: more than a node hands out between a backup and its loss.
+const PRODUCER_IDS_SKIPPED_MIN: u64 = 1 << 32;
+
+/// Leader epochs go on at a multiple of this. The old node used one epoch for each crash after the backup.
+const EPOCH_STEP: u32 = 1 << 16;
+
+/// The choices of one restore.
+#[derive(Clone, Debug)]
+pub struct Restoring {
+    /// The topics that are restored.
+    pub topics: BTreeSet<TopicId>,
+    /// Whether they get unlimited retention.
+    pub lifts_retention: bool,
+    /// A random number, so that two restores of one backup hand out different producer ids.
+    pub random: u32,
+}
+
+impl Image {
+    /// The image with which a restored node starts.
+    #[must_use]
+    pub fn restored(&self, restoring: &Restoring) -> Self {
+        let mut image = self.clone();
+        for topic in self.topics() {
+            match restoring.topics.contains(&topic.id) {
+                true => image.put_topic(restored_topic(topic, restoring)),
+                false => image.remove_topic(topic, self.index),
+            }
+        }
+        // A topic that is left out was not deleted: a mirror may bring it back under its id.
+        image.tombstones = self.tombstones.clone();
+        image.tombstone_order = self.tombstone_order.clone();
+        if image.topic_by_name(AUDIT_TOPIC).is_none() {
+            image.audit_heads = rpds::RedBlackTreeMapSync::default();
+        }
+        let skipped = PRODUCER_IDS_SKIPPED_MIN + (u64::from(restoring.random) << 4);
+        image.producer_id_next = (self.producer_id_next + skipped).min(i64::MAX.cast_unsigned());
+        image
+    }
+}
+
+fn restored_topic(saved: &TopicState, restoring: &Restoring) -> TopicState {
+    let mut topic = saved.clone();
+    for partition in &mut topic.partitions {
+        let next = (partition.leader_epoch.get() + 1).next_multiple_of(EPOCH_STEP);
+        partition.leader_epoch = LeaderEpoch::new(next.min(i32::MAX.cast_unsigned()));
+    }
+    if restoring.lifts_retention && !topic.is_internal {
+        for key in ["retention.ms", "retention.bytes"] {
+            topic.configs.insert(key.to_owned(), "-1".to_owned());
+        }
+    }
+    topic
+}
