@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 pub mod audit_log;
+pub mod backup_files;
 pub mod batch;
 pub mod codec;
 pub mod configuration;

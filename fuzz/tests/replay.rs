@@ -12,6 +12,7 @@ type Target = (&'static str, fn(&[u8]));
 
 const TARGETS: &[Target] = &[
     ("audit_log", rapidmq_fuzz::audit_log::run),
+    ("backup_files", rapidmq_fuzz::backup_files::run),
     ("batch", rapidmq_fuzz::batch::run),
     ("codec", rapidmq_fuzz::codec::run),
     ("configuration", rapidmq_fuzz::configuration::run),

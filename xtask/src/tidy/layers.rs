@@ -23,6 +23,7 @@ const ARROWS: &[(&str, &str, &[&str])] = &[
         &["broker", "raft-host", "storage", "api", "model"],
     ),
     ("tls", "tls", &["api", "model"]),
+    ("mover", "mover", &["crypto", "model", "storage"]),
     ("gateway", "gateway", &["api", "crypto", "model", "tls"]),
     (
         "sim",
