@@ -8,6 +8,7 @@
 pub(crate) mod acl;
 pub(crate) mod alert;
 pub(crate) mod audit;
+mod backup;
 pub(crate) mod bench;
 pub(crate) mod cat;
 pub(crate) mod certs;
@@ -29,6 +30,7 @@ pub(crate) mod produce;
 pub(crate) mod quota;
 pub(crate) mod records;
 mod remedy;
+mod restore;
 pub(crate) mod role;
 pub(crate) mod search;
 pub(crate) mod serve;
@@ -97,6 +99,11 @@ enum Verb {
     Bench(bench::Verb),
     /// Verify the data directory of a stopped broker.
     Check(check::Check),
+    /// Create, list, verify and delete backups of a running broker.
+    #[command(subcommand)]
+    Backup(backup::Verb),
+    /// Make a new data directory from a backup.
+    Restore(restore::Restore),
     /// Check this machine: kernel, io_uring, memlock, O_DIRECT, flush latency.
     Doctor(doctor::Doctor),
     /// List configuration keys, show a broker's configuration, or check a file.
@@ -184,6 +191,8 @@ fn carry_out(cli: &Cli) -> Result<(), Failure> {
         Verb::Quota(verb) => quota::run(verb),
         Verb::Bench(verb) => bench::run(verb),
         Verb::Check(args) => check::run(args),
+        Verb::Backup(verb) => backup::run(verb),
+        Verb::Restore(args) => restore::run(args),
         Verb::Doctor(args) => doctor::run(args),
         Verb::Config(verb) => configuration::run(verb),
         Verb::Search(args) => search::run(args),

@@ -14,7 +14,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use serde_json::Value;
-use ureq::http::{HeaderValue, Response, Uri};
+use ureq::http::{HeaderValue, Method, Response, Uri};
 use ureq::tls::{Certificate, ClientCert, PemItem, PrivateKey, RootCerts, TlsConfig, parse_pem};
 use ureq::{Agent, Body, RequestBuilder};
 
@@ -199,6 +199,47 @@ impl Http {
             }
         }
         Ok(())
+    }
+
+    /// Sends a request without a body, and returns an answer of up to `bytes_max` bytes as it is.
+    ///
+    /// # Errors
+    /// As [`Self::get`].
+    pub(crate) fn download(
+        &self,
+        method: &Method,
+        path: &str,
+        bytes_max: u64,
+    ) -> Result<Vec<u8>, Failure> {
+        let (url, patience) = (self.url(path), Some(PATIENCE));
+        let answer = match *method {
+            Method::POST => self
+                .logged_in(self.agent.post(url))
+                .config()
+                .timeout_global(patience)
+                .build()
+                .send_empty(),
+            _ => self
+                .logged_in(self.agent.get(url))
+                .config()
+                .timeout_global(patience)
+                .build()
+                .call(),
+        };
+        let answer = answer.map_err(|error| self.unreachable(&error))?;
+        if !answer.status().is_success() {
+            let unexpected = Failure::new(
+                Kind::Failed,
+                format!("{} answered {}", self.address, answer.status()),
+            );
+            return self.read(Ok(answer)).and(Err(unexpected));
+        }
+        let body = answer
+            .into_body()
+            .into_with_config()
+            .limit(bytes_max)
+            .read_to_vec();
+        body.map_err(|error| self.unreachable(&error))
     }
 
     fn logged_in<B>(&self, request: RequestBuilder<B>) -> RequestBuilder<B> {

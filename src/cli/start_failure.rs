@@ -137,7 +137,9 @@ fn directory(cause: &DirectoryError) -> Remedy {
     let fix = match cause {
         DirectoryError::Io { .. } | DirectoryError::System { .. } => return DOCTOR,
         DirectoryError::Newer { .. } => return NEWER,
-        DirectoryError::Damaged { .. } => "restore superblock.a and superblock.b from a copy",
+        DirectoryError::Damaged { .. } => {
+            "restore superblock.a and superblock.b from a copy; if there is a file restore.unfinished, run `rapidmq restore` again"
+        }
         DirectoryError::MetadataMissing { .. } => {
             "put raft/ back from where it went, or restore the whole directory from a copy; a new one would forget every topic"
         }

@@ -5,7 +5,7 @@
 //! Invariants: the terminal is as it was when the verb ends.
 //! Source: docs/design/gateway.md#structure.
 
-mod shown;
+pub(super) mod shown;
 
 use std::time::Duration;
 
