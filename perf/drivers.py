@@ -1,6 +1,6 @@
 """Both I/O drivers side by side, as the table in docs/performance.md: .venv/bin/python perf/drivers.py
 
-Needs `cargo build --release` or TEST_BIN, two CPUs and 3 GB under target/. It takes about two minutes. The broker has one core and runs with
+Needs `cargo build --release` or TEST_BIN, two CPUs and 4 GB under target/. It takes about two minutes. The broker has one core and runs with
 all its threads on CPU 0, and the client runs on CPU 1. The drivers take turns; a cell gives the median of five rounds and their range.
 """
 

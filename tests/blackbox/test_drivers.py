@@ -114,3 +114,11 @@ def test_a_broker_that_was_suspended_serves_on(tmp_path, driver):
         broker.process.send_signal(signal.SIGCONT)
         run(broker, "produce", "after", "x")
         broker.stop()
+
+
+@pytest.mark.parametrize("refusal", ["docker", "old kernel"])
+def test_bench_runs_where_the_broker_runs(tmp_path, refusal):
+    sandbox = REFUSALS[refusal][0]
+    with Plain(tmp_path, *serve("auto"), **sandbox) as broker:
+        run(broker, "bench", "produce", "-t", "t", "-c", 2, "-d", "300ms", "--warmup", "100ms", **sandbox)
+        broker.stop()

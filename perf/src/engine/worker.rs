@@ -12,7 +12,8 @@ use std::num::NonZeroU64;
 use std::os::fd::OwnedFd;
 use std::sync::atomic::Ordering;
 
-use rustix::event::{Timespec, epoll};
+use rustix::event::{PollFd, PollFlags, Timespec, epoll, poll};
+use rustix::io::Errno;
 
 use super::assign::{Part, Task};
 use super::link::Link;
@@ -197,10 +198,37 @@ impl<'a> Worker<'a> {
             tv_nsec: i64::try_from(sleep).unwrap_or(0),
         };
         let room = rustix::buffer::spare_capacity(events);
-        match epoll::wait(&self.poller, room, Some(&timeout)) {
-            Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
+        let waited = match epoll::wait(&self.poller, room, Some(&timeout)) {
+            // Kernels before 5.11 and old seccomp profiles refuse `epoll_pwait2`.
+            Err(Errno::NOSYS | Errno::PERM) => self.poll_peers(events, &timeout),
+            waited => waited,
+        };
+        match waited {
+            Ok(_) | Err(Errno::INTR) => Ok(()),
             Err(errno) => Err(BenchError::local("waiting for connections")(errno.into())),
         }
+    }
+
+    /// Waits as precisely as epoll does, at a cost that grows with the number of connections.
+    fn poll_peers(
+        &self,
+        events: &mut Vec<epoll::Event>,
+        timeout: &Timespec,
+    ) -> Result<usize, Errno> {
+        let sockets = self.peers.iter().map(|peer| {
+            let mut flags = PollFlags::IN;
+            flags.set(PollFlags::OUT, peer.waits_to_write);
+            PollFd::new(peer.link.stream(), flags)
+        });
+        let mut sockets: Vec<_> = sockets.collect();
+        let count = poll(&mut sockets, Some(timeout))?;
+        let all = sockets.iter().zip(0..).map(|(socket, index)| epoll::Event {
+            // Linux uses the same bits for both calls.
+            flags: epoll::EventFlags::from_bits_truncate(socket.revents().bits().into()),
+            data: epoll::EventData::new_u64(index),
+        });
+        events.extend(all.filter(|&epoll::Event { flags, .. }| !flags.is_empty()));
+        Ok(count)
     }
 
     fn serve(&mut self, index: usize, flags: epoll::EventFlags) -> Result<(), BenchError> {
