@@ -210,8 +210,8 @@ pub(crate) struct ResponseHead {
     pub(crate) code: i16,
     /// The reader's session; 0 for none.
     pub(crate) session_id: i32,
-    /// The consumer reads committed records. The list of aborted transactions is then never null,
-    /// even with an error.
+    /// The consumer reads committed records. The list of aborted transactions is null only if this
+    /// is unset and the partition has no error.
     pub(crate) is_committed: bool,
 }
 
