@@ -232,6 +232,10 @@ impl<G: Guest> Host<G> {
     /// Begins to load a partition: its commands are refused until [`Self::finish_load`].
     pub fn begin_load(&mut self, partition: TopicPartition) {
         self.unload(partition);
+        debug_assert!(
+            self.loads.iter().all(|load| load.partition != partition),
+            "a partition has one load"
+        );
         self.partitions.insert(partition, Stage::Loading);
         self.guest.begin_load(partition);
     }
@@ -264,6 +268,10 @@ impl<G: Guest> Host<G> {
         while let Some((partition, _)) = self.partitions.first_key_value() {
             self.unload(*partition);
         }
+        debug_assert!(
+            self.loads.is_empty(),
+            "every load belongs to a known partition"
+        );
     }
 
     /// Whether a partition is served.

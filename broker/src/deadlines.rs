@@ -49,6 +49,7 @@ impl<T> Deadlines<T> {
         };
         let id = match self.free.pop() {
             Some(id) => {
+                debug_assert!(self.timers[id].due.is_none(), "a free slot holds no timer");
                 self.timers[id] = timer;
                 id
             }
@@ -59,6 +60,11 @@ impl<T> Deadlines<T> {
         };
         self.heap.push(id);
         self.sift_up(position);
+        debug_assert_eq!(
+            self.heap.len() + self.free.len(),
+            self.timers.len(),
+            "a slot is in the heap or free"
+        );
         TimerId(id)
     }
 
@@ -101,11 +107,19 @@ impl<T> Deadlines<T> {
 
     fn remove_at(&mut self, position: usize) -> T {
         let id = self.heap.swap_remove(position);
+        debug_assert_eq!(
+            self.timers[id].position, position,
+            "a timer knows its position"
+        );
         if position < self.heap.len() {
             self.place(position, self.heap[position]);
             self.sift_down(position);
             self.sift_up(position);
         }
+        debug_assert!(
+            self.heap.len() < 2 || self.at(0) <= self.at(1),
+            "the earliest timer is first"
+        );
         self.free.push(id);
         let due = self.timers[id].due.take();
         self.timers[id].position = usize::MAX;

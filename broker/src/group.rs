@@ -132,6 +132,10 @@ impl Guest for Groups {
     }
 
     fn begin_load(&mut self, partition: TopicPartition) {
+        debug_assert!(
+            !self.loading.contains_key(&partition),
+            "the host unloads before it loads"
+        );
         self.loading.insert(partition, Loading::default());
     }
 
@@ -153,12 +157,17 @@ impl Guest for Groups {
 
     /// Drops commits whose topic id differs from that of the current topic of that name.
     fn finish_load(&mut self, now: Now, partition: TopicPartition, topics: &dyn Topics) {
+        debug_assert!(self.loading.contains_key(&partition), "the load was begun");
         let Some(mut loading) = self.loading.remove(&partition) else {
             return;
         };
         loading.drop_stale(topics);
         let deleted_topics = loading.deleted_topics.clone();
         for group in loading.into_groups(&mut self.effects, now, partition, topics) {
+            debug_assert_eq!(
+                group.partition, partition,
+                "a group is stored where it was read"
+            );
             for producer in group.offsets.undecided() {
                 let waiting = self.undecided.entry((partition, producer)).or_default();
                 waiting.insert(group.name.clone());
@@ -188,6 +197,10 @@ impl Guest for Groups {
     }
 
     fn handle_command(&mut self, place: Place, command: GroupCommand, topics: &dyn Topics) {
+        debug_assert!(
+            !self.loading.contains_key(&place.partition),
+            "commands wait for the replay"
+        );
         let Place { now, origin, .. } = place;
         match command {
             GroupCommand::Join(join) => self.join(place, join, topics),

@@ -202,6 +202,7 @@ impl Books {
 
     /// Whether one more account may be remembered.
     fn make_room(&mut self, now: Instant) -> bool {
+        debug_assert!(self.accounts.len() <= ACCOUNTS_MAX, "accounts are bounded");
         if self.accounts.len() < ACCOUNTS_MAX {
             return true;
         }
@@ -235,6 +236,9 @@ impl Books {
         let mut keepers = (0_u16..).zip(&mut self.keepers);
         let (shard, keeper) =
             keepers.find(|(_, keeper)| keeper.report_due().is_some_and(|at| at <= now))?;
+        debug_assert!(!keeper.is_asked, "one report per core is in flight");
+        debug_assert!(keeper.told.is_empty(), "the previous report was answered");
+        debug_assert_ne!(shard, self.me.get(), "a core does not report to itself");
         keeper.is_asked = true;
         keeper.asked_at = Some(now);
         keeper.told = std::mem::take(&mut keeper.untold);

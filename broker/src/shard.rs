@@ -340,6 +340,11 @@ impl Shard {
     }
 
     fn handle_partition_command(&mut self, now: Now, origin: Origin, command: PartitionCommand) {
+        debug_assert_eq!(
+            self.phase,
+            Phase::Running,
+            "a stopping shard refuses commands"
+        );
         match command {
             PartitionCommand::Append(append) => self.append(now, origin, append),
             PartitionCommand::Fetch(fetch) => self.fetch(now, origin, fetch),

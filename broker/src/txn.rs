@@ -114,6 +114,10 @@ impl Guest for Transactions {
     }
 
     fn begin_load(&mut self, partition: TopicPartition) {
+        debug_assert!(
+            !self.loading.contains_key(&partition),
+            "the host unloads before it loads"
+        );
         self.loading.insert(partition, BTreeMap::new());
     }
 
@@ -137,6 +141,7 @@ impl Guest for Transactions {
 
     /// Completes the transactions that were decided before the stop.
     fn finish_load(&mut self, now: Now, partition: TopicPartition, _topics: &dyn Topics) {
+        debug_assert!(self.loading.contains_key(&partition), "the load was begun");
         for (id, stored) in self.loading.remove(&partition).unwrap_or_default() {
             let mut transaction = Transaction::new(id.clone(), partition, stored);
             transaction.arm(&mut self.desk, now, &self.config);
@@ -166,9 +171,17 @@ impl Guest for Transactions {
         for then in writes {
             then.fail(&mut self.desk, TransactionError::NotCoordinator);
         }
+        debug_assert!(
+            !self.known.is_empty() || self.slots == 0,
+            "only known ids take slots"
+        );
     }
 
     fn handle_command(&mut self, place: Place, asked: Asked, topics: &dyn Topics) {
+        debug_assert!(
+            !self.loading.contains_key(&place.partition),
+            "commands wait for the replay"
+        );
         let Asked { command, fresh } = asked;
         match Request::of(command, topics) {
             Ok(request) => self.carry_out(place, request, fresh),

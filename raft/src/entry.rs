@@ -33,6 +33,11 @@ impl Entry {
     }
 
     pub(crate) fn put(&self, out: &mut Writer) {
+        assert!(self.index > 0, "log indexes start at one");
+        assert!(
+            self.data.len() <= ENTRY_BYTES_MAX,
+            "an entry can be read back"
+        );
         out.u64(self.index);
         out.u64(self.term);
         out.bytes(&self.data);
@@ -55,6 +60,11 @@ impl Entry {
     }
 
     pub(crate) fn from_proto(entry: &eraftpb::Entry) -> Self {
+        assert_eq!(
+            entry.get_entry_type(),
+            eraftpb::EntryType::EntryNormal,
+            "the voters are fixed"
+        );
         Self {
             index: entry.index,
             term: entry.term,

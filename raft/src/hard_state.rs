@@ -81,6 +81,14 @@ impl HardState {
     /// If a bound of the identity or the voters is exceeded: checked when the host was configured.
     #[must_use]
     pub fn encode(&self) -> Bytes {
+        assert!(
+            self.voters.len() <= VOTERS_MAX,
+            "the voters can be read back"
+        );
+        assert!(
+            self.identity.cluster.len() <= CLUSTER_ID_BYTES_MAX,
+            "the cluster id can be read back"
+        );
         let mut out = Writer::new();
         out.u32(MAGIC);
         out.u8(VERSION);

@@ -179,6 +179,10 @@ impl RaftHost {
             .snapshot
             .as_ref()
             .map_or(0, |snapshot| snapshot.index);
+        assert!(
+            view.commit >= applied,
+            "a snapshot holds only committed entries"
+        );
         let node_id = config.identity.node;
         if !restored.hard_state.voters.contains(&node_id) {
             return Err(HostError(format!("node {node_id} is no voter")));
@@ -238,6 +242,10 @@ impl RaftHost {
         match self.node.propose(Vec::new(), data.to_vec()) {
             Ok(()) => {
                 let index = self.node.raft.raft_log.last_index();
+                assert!(
+                    index > self.delivered,
+                    "a proposal follows all committed entries"
+                );
                 Ok(Position {
                     index,
                     term: self.term(),
@@ -262,10 +270,20 @@ impl RaftHost {
         if ready.snapshot().get_metadata().index > 0 {
             let snapshot = message::from_proto(ready.snapshot());
             out.writes.push(snapshot_write(&snapshot));
+            assert!(
+                snapshot.index >= self.delivered,
+                "a snapshot never undoes an entry"
+            );
             self.delivered = snapshot.index;
             out.install = Some(snapshot);
         }
         let entries: Vec<Entry> = ready.entries().iter().map(Entry::from_proto).collect();
+        assert!(
+            entries
+                .first()
+                .is_none_or(|first| first.index > self.hard_state.commit),
+            "committed entries are never rewritten"
+        );
         out.writes
             .extend(self.writer.plan_append(&entries, self.hard_state.sequence));
         out.writes
@@ -290,12 +308,8 @@ impl RaftHost {
     /// Without a `Ready` before it.
     pub fn handle_persisted(&mut self) {
         let unfinished = std::mem::take(&mut self.unfinished);
-        assert!(
-            unfinished.ready.is_some(),
-            "there is a ready to be finished"
-        );
         let Some(ready) = unfinished.ready else {
-            return;
+            model::invariant!("there is a ready to be finished");
         };
         let store = self.node.mut_store();
         let installed = unfinished.install.as_ref().map(|snapshot| snapshot.index);
@@ -303,6 +317,10 @@ impl RaftHost {
             store.install(snapshot);
         }
         store.append(unfinished.entries);
+        assert!(
+            store.term <= self.hard_state.term,
+            "the durable term never falls"
+        );
         store.term = self.hard_state.term;
         store.vote = self.hard_state.vote;
         store.commit = self.hard_state.commit;
@@ -333,6 +351,10 @@ impl RaftHost {
     /// Whether enough was applied, or enough files have gathered, for a snapshot.
     #[must_use]
     pub fn is_snapshot_due(&self) -> bool {
+        assert!(
+            self.applied <= self.delivered,
+            "only delivered entries are applied"
+        );
         let newest = self.snapshots.first().copied().unwrap_or(0);
         let entries = self.applied.saturating_sub(newest);
         let are_files_many = self.writer.file_count() > limits::LOG_FILES_MAX;
@@ -369,10 +391,13 @@ impl RaftHost {
     /// # Panics
     /// If none was planned.
     pub fn handle_snapshot_written(&mut self) -> Vec<Write> {
-        assert!(self.snapshot_planned.is_some(), "a snapshot was planned");
         let Some(snapshot) = self.snapshot_planned.take() else {
-            return Vec::new();
+            model::invariant!("a snapshot was planned");
         };
+        assert!(
+            snapshot.index <= self.applied,
+            "a snapshot holds only applied entries"
+        );
         self.snapshots.insert(0, snapshot.index);
         let mut removals = Vec::new();
         for old in self.snapshots.drain(2.min(self.snapshots.len())..) {
@@ -460,6 +485,13 @@ impl RaftHost {
             (term, vote, commit) = (changed.term, changed.vote, changed.commit.max(commit));
         }
         commit = commit.max(installed.map_or(0, |snapshot| snapshot.index));
+        assert!(term >= self.hard_state.term, "the term never falls");
+        assert!(
+            term > self.hard_state.term
+                || self.hard_state.vote == 0
+                || vote == self.hard_state.vote,
+            "a node votes once per term"
+        );
         let is_same = (term, vote, commit)
             == (
                 self.hard_state.term,
@@ -490,6 +522,11 @@ impl RaftHost {
             assert!(
                 last.index <= self.hard_state.commit,
                 "the commit is durable before its use"
+            );
+            assert_eq!(
+                last.index - self.delivered,
+                committed.len() as u64,
+                "committed entries are consecutive"
             );
             self.delivered = last.index;
         }

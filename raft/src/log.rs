@@ -86,6 +86,10 @@ impl LogWriter {
 
     /// Plans the writes that make these entries durable.
     pub fn plan_append(&mut self, entries: &[Entry], hard_state_sequence: u64) -> Vec<Write> {
+        debug_assert!(
+            entries.is_sorted_by(|one, next| one.index + 1 == next.index),
+            "recovery expects consecutive entries"
+        );
         let mut writes = Vec::new();
         let mut rest = entries;
         while !rest.is_empty() {
@@ -97,11 +101,24 @@ impl LogWriter {
     }
 
     fn plan_group(&mut self, entries: &[Entry], hard_state_sequence: u64, writes: &mut Vec<Write>) {
+        assert!(!entries.is_empty(), "recovery refuses an empty group");
+        assert!(
+            entries.len() <= ENTRIES_MAX,
+            "recovery refuses a larger group"
+        );
         let payload = group::encode_payload(entries);
         let bytes = group::padded(group::GROUP_HEADER_BYTES + payload.len()) as u64;
         if self.end.link.end + bytes > self.len {
             writes.push(self.plan_file(bytes));
         }
+        assert!(
+            self.end.link.end.is_multiple_of(BLOCK_BYTES as u64),
+            "groups never share a block"
+        );
+        assert!(
+            self.end.link.end >= BLOCK_BYTES as u64,
+            "a group never overwrites the file header"
+        );
         self.end.sequence += 1;
         let header = GroupHeader {
             file_uid: self.end.link.uid,
@@ -120,7 +137,7 @@ impl LogWriter {
             "a group stays inside its file"
         );
         let Some(file) = self.end.files.last_mut() else {
-            return;
+            model::invariant!("a file is begun before its first group");
         };
         file.last_index = file
             .last_index
@@ -136,6 +153,10 @@ impl LogWriter {
 
     /// Begins the next file, with room for a group of `bytes`.
     fn plan_file(&mut self, bytes: u64) -> Write {
+        assert!(
+            bytes.is_multiple_of(BLOCK_BYTES as u64),
+            "a file holds whole blocks"
+        );
         let number = self.end.files.last().map_or(1, |file| file.number + 1);
         let header = FileHeader {
             number,
@@ -162,6 +183,10 @@ impl LogWriter {
 
     /// Plans the removal of the oldest files that hold only entries up to `index`.
     pub fn plan_compact(&mut self, index: u64) -> Vec<Write> {
+        debug_assert!(
+            self.end.files.is_sorted_by_key(|file| file.number),
+            "the oldest files are removed first"
+        );
         let is_covered = |file: &&LogFile| file.last_index <= index;
         let covered = self.end.files.iter().take_while(is_covered).count();
         // The file being written stays.

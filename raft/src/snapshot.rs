@@ -34,6 +34,10 @@ impl Snapshot {
     /// The whole file.
     #[must_use]
     pub fn encode(&self) -> Bytes {
+        assert!(
+            self.term > 0,
+            "the decoder refuses a snapshot without a term"
+        );
         let mut out = Writer::new();
         self.put_head(&mut out);
         for chunk in self.data.chunks(CHUNK_BYTES) {
@@ -47,6 +51,10 @@ impl Snapshot {
     }
 
     fn put_head(&self, out: &mut Writer) {
+        assert!(
+            self.voters.len() <= VOTERS_MAX,
+            "the voters can be read back"
+        );
         let mut head = Writer::new();
         head.u32(MAGIC);
         head.u8(VERSION);

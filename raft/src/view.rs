@@ -55,6 +55,10 @@ impl LogView {
             kept.is_some_and(|kept| kept <= self.entries.len()),
             "entries leave no gap"
         );
+        assert!(
+            first.index > self.commit,
+            "committed entries are never replaced"
+        );
         self.entries.truncate(kept.unwrap_or(0));
         self.entries.extend(entries);
     }
@@ -79,9 +83,16 @@ impl LogView {
         if index <= self.compacted.0 {
             return;
         }
+        assert!(index <= self.commit, "only committed entries are compacted");
         let count = usize::try_from(index - self.compacted.0).unwrap_or(usize::MAX);
         self.entries.drain(..count.min(self.entries.len()));
         self.compacted = (index, term);
+        assert!(
+            self.entries
+                .front()
+                .is_none_or(|first| first.index == index + 1),
+            "entries follow the compacted index"
+        );
     }
 
     /// Position of an index in `entries`; also of the one after the last.
@@ -95,6 +106,10 @@ impl LogView {
 
 impl raft::Storage for LogView {
     fn initial_state(&self) -> raft::Result<RaftState> {
+        assert!(
+            self.commit >= self.compacted.0,
+            "compacted entries are committed"
+        );
         let hard_state = eraftpb::HardState {
             term: self.term,
             vote: self.vote,
@@ -118,6 +133,12 @@ impl raft::Storage for LogView {
     ) -> raft::Result<Vec<eraftpb::Entry>> {
         let from = self.position(low).ok_or(StorageError::Compacted)?;
         let upto = self.position(high).ok_or(StorageError::Unavailable)?;
+        assert!(
+            self.entries
+                .get(from)
+                .is_none_or(|entry| entry.index == low),
+            "positions match indexes"
+        );
         let limit = max_size.into().unwrap_or(u64::MAX);
         let mut bytes = 0;
         let taken = self

@@ -83,6 +83,10 @@ impl Chain {
 
     /// Adds a signed head and returns its record.
     pub fn sign(&mut self, time: Timestamp, cluster: &str, key: &SigningKey) -> String {
+        debug_assert!(
+            self.head.is_none_or(|head| head < self.next),
+            "a head follows the previous head"
+        );
         let fields = [
             ("action", json!(HEAD)),
             ("cluster", json!(cluster)),

@@ -140,6 +140,10 @@ impl Outbox {
             clip(&mut entry.detail);
             self.queue.push_back((entry, true));
         }
+        debug_assert!(
+            self.changes_waiting <= self.queue.len(),
+            "every waiting change is queued"
+        );
         Ok(Position(self.durable.0 + self.queue.len() as u64))
     }
 
@@ -159,6 +163,10 @@ impl Outbox {
 
     /// The entries to append now.
     pub fn poll_entries(&mut self, now: Now) -> Option<Vec<AuditEntry>> {
+        assert!(
+            self.sent <= self.queue.len(),
+            "entries in flight stay queued"
+        );
         if self
             .merging_until
             .take_if(|until| *until <= now.instant)
@@ -205,6 +213,10 @@ impl Outbox {
                 self.failure = Some(error);
             }
         }
+        debug_assert!(
+            self.changes_waiting <= self.queue.len(),
+            "every waiting change is queued"
+        );
     }
 
     /// When [`Self::poll_entries`] has work next.
@@ -243,6 +255,11 @@ impl Outbox {
 
     /// A client that tries a new name each time must not fill the disk.
     fn limit_denials(&mut self, event: &mut AuditEvent) {
+        debug_assert_ne!(
+            event.result,
+            AuditResult::Allowed,
+            "allowed events keep their details"
+        );
         let count = self.denials.entry(event.address).or_default();
         *count += 1;
         if *count > DENIALS_PER_ADDRESS_MAX {

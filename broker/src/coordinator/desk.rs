@@ -127,6 +127,11 @@ impl<Then, Timer> Desk<Then, Timer> {
         assert!(!records.is_empty(), "a batch has at least one record");
         self.last_write += 1;
         let write = WriteId(self.last_write);
+        assert_eq!(
+            write.series(),
+            WriteId(self.last_write - 1).series(),
+            "write ids stay in their series"
+        );
         self.writes.insert(write, (partition, then));
         self.outputs.push_back(Output::Append {
             write,

@@ -84,6 +84,11 @@ impl<G: Guest> Host<G> {
         store: &mut Store,
         topics: &dyn Topics,
     ) -> Option<Load> {
+        debug_assert!(!load.is_waiting, "a load waits for its read");
+        debug_assert!(
+            matches!(self.check(load.partition), Err(super::Unserved::Loading)),
+            "a served partition is never replayed"
+        );
         let bounds = store.bounds(load.log);
         let Some((bounds, upto)) = bounds.zip(store.committed_upto(load.log)) else {
             return self.give_up_load(load);

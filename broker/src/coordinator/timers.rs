@@ -91,6 +91,7 @@ impl<K: Clone + Ord> Timers<K> {
         now: Instant,
     ) -> bool {
         let (at, key) = wake_up;
+        debug_assert!(at <= now, "a wake-up is never early");
         if deadline.armed == Some(at) {
             deadline.armed = None;
         }

@@ -128,6 +128,11 @@ impl Group {
 
     /// Writes tombstones for everything the group has in the log. It answers nothing until they are durable.
     pub(super) fn retire(&mut self, effects: &mut Effects, now: Now, origin: Option<Origin>) {
+        debug_assert_eq!(
+            self.member_count(),
+            0,
+            "a group with members is never deleted"
+        );
         let pending: Vec<String> = self.pending.keys().cloned().collect();
         for id in pending {
             self.forget_pending(effects, &id);

@@ -58,6 +58,10 @@ impl Group {
         let expired = self.expired(effects.config.offsets_retention, now.wall);
         if self.is_abandoned(expired.len(), now.wall) {
             if !self.has_records && expired.is_empty() {
+                debug_assert!(
+                    !self.offsets.has_pending(),
+                    "a group with pending commits stays"
+                );
                 return Remains::Nothing;
             }
             self.retire(effects, now, None);

@@ -66,6 +66,11 @@ pub(super) fn clip(text: &mut String) {
 impl Group {
     /// Carries out a join that passed [`check_join`].
     pub(super) fn join(&mut self, effects: &mut Effects, now: Now, origin: Origin, join: Join) {
+        debug_assert!(
+            !matches!(self.phase, Phase::Consumer | Phase::Streams),
+            "other protocols have their own join"
+        );
+        debug_assert!(!join.protocols.is_empty(), "the join was validated");
         let member = join.member.clone();
         let outcome = if self.phase == Phase::Dead {
             Err(GroupError::NotAvailable)
@@ -224,6 +229,11 @@ impl Group {
 
     /// Remembers an issued member id until its session expires.
     fn expect(&mut self, effects: &mut Effects, now: Now, id: String, session_timeout_ms: u32) {
+        debug_assert!(
+            !self.members.contains_key(&id),
+            "a pending id is not a member"
+        );
+        debug_assert!(!self.pending.contains_key(&id), "an id is issued once");
         let due = now
             .instant
             .after(Duration::from_millis(u64::from(session_timeout_ms)));
@@ -243,6 +253,10 @@ impl Group {
 
     fn admit(&mut self, effects: &mut Effects, now: Now, admission: Admission, join: Join) {
         let Admission { origin, id } = admission;
+        debug_assert!(
+            !self.pending.contains_key(&id),
+            "a member is no longer pending"
+        );
         if self.members.is_empty() {
             self.protocol_type.clone_from(&join.protocol_type);
         }
@@ -272,8 +286,13 @@ impl Group {
 
     /// Parks a join; an older request of the same member is answered first.
     pub(super) fn park_join(&mut self, effects: &mut Effects, id: &str, origin: Origin) {
+        debug_assert!(
+            self.members.contains_key(id),
+            "a join without a member would get no answer"
+        );
         self.supersede(effects, id, GroupError::RebalanceInProgress);
         if let Some(member) = self.members.get_mut(id) {
+            debug_assert!(member.is_idle(), "an earlier request was answered first");
             member.join = Some(origin);
             member.session.clear();
         }
@@ -289,6 +308,10 @@ impl Group {
 
     /// Answers a join with the present generation: the first answer was lost.
     fn answer_present(&mut self, effects: &mut Effects, now: Now, origin: Origin, id: &str) {
+        debug_assert!(
+            matches!(self.phase, Phase::CompletingRebalance | Phase::Stable),
+            "the generation has begun"
+        );
         self.refresh(effects, now.instant, id);
         effects.reply(origin, GroupReply::Joined(Ok(self.joined(id))));
     }
@@ -296,6 +319,11 @@ impl Group {
     /// A static member came back without its id: the old id is fenced.
     fn replace_static(&mut self, effects: &mut Effects, now: Now, rejoin: Rejoin, join: Join) {
         let Rejoin { origin, old, id } = rejoin;
+        debug_assert!(
+            self.members.contains_key(&old),
+            "an instance id names a member"
+        );
+        debug_assert_ne!(old, id, "the old member id is fenced");
         let leader = self.leader.clone().unwrap_or_default();
         let Some(mut member) = self.remove(effects, &old) else {
             return;

@@ -114,6 +114,10 @@ impl OffsetTable {
         if entries.is_empty() {
             self.topics.remove(&key.topic);
         }
+        debug_assert!(
+            self.bytes == 0 || !self.topics.is_empty() || !self.undecided.is_empty(),
+            "only offsets take bytes"
+        );
     }
 
     /// Drops open transactional commits of a deleted offset, so that a later marker cannot restore
@@ -164,6 +168,7 @@ impl OffsetTable {
         let Some(count) = self.pending.get_mut(key) else {
             return;
         };
+        debug_assert!(*count > 0, "no count of zero is kept");
         *count = count.saturating_sub(1);
         if *count == 0 {
             self.pending.remove(key);
@@ -286,6 +291,14 @@ impl CommitPlan {
         &mut self,
         check: impl Fn(&OffsetKey, &OffsetValue) -> Result<(), GroupError>,
     ) {
+        debug_assert_eq!(
+            self.results
+                .iter()
+                .filter(|(_, _, result)| result.is_ok())
+                .count(),
+            self.offsets.len(),
+            "each accepted element has an offset"
+        );
         let mut offsets = std::mem::take(&mut self.offsets).into_iter();
         let results = self.results.iter_mut().map(|(_, _, result)| result);
         for result in results.filter(|result| result.is_ok()) {
@@ -397,6 +410,11 @@ impl Group {
         (origin, transaction): (api::Origin, Option<Identity>),
         plan: CommitPlan,
     ) {
+        debug_assert_ne!(
+            self.phase,
+            Phase::Dead,
+            "no commit follows the group's tombstone"
+        );
         let producer = transaction.map(|producer| producer.id);
         let growth = self.offsets.growth(&plan.offsets, producer);
         if growth > 0 && effects.held + growth > effects.config.held_bytes_max {
@@ -429,6 +447,7 @@ impl Group {
         is_durable: Result<(), GroupError>,
     ) {
         for (key, value) in offsets {
+            debug_assert!(self.offsets.is_pending(&key), "a commit is reported once");
             self.offsets.end(&key);
             match (is_durable, transaction) {
                 (Err(_), _) => {}

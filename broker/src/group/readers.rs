@@ -169,6 +169,7 @@ impl Readers {
             self.bytes = self.bytes - reader.weight + weight;
             (reader.said, reader.weight) = (said, weight);
         }
+        debug_assert!(self.said <= self.bytes, "client data is part of the total");
     }
 
     /// Adds a new member.
@@ -212,6 +213,18 @@ impl Readers {
             Part::Standing(id),
         ];
         self.unwritten.extend(parts);
+        debug_assert!(
+            !self.members.is_empty() || self.bytes == 0,
+            "only members take bytes"
+        );
+        debug_assert!(
+            !self.members.is_empty() || self.owners.is_empty(),
+            "only members own partitions"
+        );
+        debug_assert!(
+            self.statics.len() <= self.members.len(),
+            "an instance id names a member"
+        );
         Some(reader)
     }
 

@@ -26,6 +26,10 @@ impl Group {
     pub(super) fn prepare_rebalance(&mut self, effects: &mut Effects, now: Now) {
         let was_empty = self.phase == Phase::Empty;
         self.refuse_syncs(effects, now, GroupError::RebalanceInProgress);
+        debug_assert!(
+            self.members.values().all(|member| member.sync.is_none()),
+            "no sync outlives its generation"
+        );
         self.pending_sync.clear();
         self.sync_phase.clear();
         self.is_assigning = false;
@@ -39,6 +43,7 @@ impl Group {
     }
 
     fn begin_initial_delay(&mut self, effects: &mut Effects, now: Now) {
+        debug_assert!(self.initial.is_none(), "the initial delay starts once");
         let timeout = self.rebalance_timeout();
         let delay = effects.config.initial_rebalance_delay.min(timeout);
         if delay.is_zero() {
@@ -53,6 +58,11 @@ impl Group {
     }
 
     fn set_rebalance_timer(&mut self, effects: &mut Effects, now: Instant, wait: Duration) {
+        debug_assert_eq!(
+            self.phase,
+            Phase::PreparingRebalance,
+            "this timer ends the join phase"
+        );
         let group = &self.name;
         effects
             .desk
@@ -88,6 +98,11 @@ impl Group {
 
     /// Ends the join phase with the members that have joined.
     fn complete_join(&mut self, effects: &mut Effects, now: Now) {
+        debug_assert_eq!(
+            self.phase,
+            Phase::PreparingRebalance,
+            "a join phase ends once"
+        );
         self.initial = None;
         self.rebalance.clear();
         self.drop_laggards(effects);
@@ -147,6 +162,7 @@ impl Group {
     }
 
     fn become_empty(&mut self, effects: &mut Effects, now: Now) {
+        debug_assert!(self.pending_sync.is_empty(), "only members sync");
         self.next_generation();
         self.leader = None;
         self.protocol.clear();
@@ -161,6 +177,13 @@ impl Group {
     }
 
     fn begin_generation(&mut self, effects: &mut Effects, now: Now) {
+        debug_assert!(
+            self.members
+                .values()
+                .all(|member| member.join.is_some() || member.instance.is_some()),
+            "every dynamic member has rejoined"
+        );
+        debug_assert!(!self.is_assigning, "no assignment outlives its generation");
         self.next_generation();
         // Every admission checked that a common protocol remains.
         self.protocol = self.select_protocol().unwrap_or_default();
@@ -170,9 +193,20 @@ impl Group {
             self.answer_join(effects, now, &id);
         }
         self.set_sync_timer(effects, now.instant);
+        debug_assert!(
+            self.leader
+                .as_ref()
+                .is_some_and(|id| self.pending_sync.contains(id)),
+            "the leader was asked to assign"
+        );
     }
 
     fn answer_join(&mut self, effects: &mut Effects, now: Now, id: &str) {
+        debug_assert_eq!(
+            self.phase,
+            Phase::CompletingRebalance,
+            "the generation has begun"
+        );
         let joined = self.joined(id);
         let Some(member) = self.members.get_mut(id) else {
             return;

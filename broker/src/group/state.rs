@@ -209,6 +209,35 @@ impl Group {
 
     /// Updates the shard's memory total with this group's current size.
     pub(super) fn settle(&mut self, effects: &mut Effects) {
+        debug_assert_eq!(
+            self.streams.is_some(),
+            self.phase == Phase::Streams,
+            "only a streams group has a topology"
+        );
+        debug_assert!(
+            self.readers.is_empty() || self.phase == Phase::Consumer,
+            "members match the protocol"
+        );
+        debug_assert!(
+            self.members.is_empty()
+                || matches!(
+                    self.phase,
+                    Phase::PreparingRebalance | Phase::CompletingRebalance | Phase::Stable
+                ),
+            "classic members need an active classic group"
+        );
+        debug_assert!(
+            self.initial.is_none() || self.phase == Phase::PreparingRebalance,
+            "the initial delay is part of the join phase"
+        );
+        debug_assert!(
+            !self.is_assigning || self.phase == Phase::CompletingRebalance,
+            "an assignment is written in the sync phase"
+        );
+        debug_assert!(
+            self.pending_sync.len() <= self.members.len(),
+            "only members sync"
+        );
         let held = self.holds();
         effects.held = effects.held - self.counted + held;
         self.counted = held;
@@ -273,6 +302,7 @@ impl Group {
     /// Adds a member; the first one sets the protocol type and leads.
     pub(super) fn insert(&mut self, id: String, member: Member) {
         assert!(!self.members.contains_key(&id), "a member is inserted once");
+        debug_assert_eq!(member.weight, 0, "a new member is not counted yet");
         for (name, _) in &member.protocols {
             *self.supported.entry(name.clone()).or_default() += 1;
         }
@@ -302,11 +332,20 @@ impl Group {
         if self.leader.as_deref() == Some(id) {
             self.leader = self.members.keys().next().cloned();
         }
+        debug_assert!(
+            !self.members.is_empty() || self.members_bytes == 0,
+            "only members take bytes"
+        );
+        debug_assert!(
+            self.statics.len() <= self.members.len(),
+            "an instance id names a member"
+        );
         Some(member)
     }
 
     /// Applies the fields of a rejoin.
     pub(super) fn update(&mut self, id: &str, join: Join) {
+        debug_assert!(self.members.contains_key(id), "the member was validated");
         if self.members.len() == 1 {
             self.protocol_type = join.protocol_type;
         }
@@ -327,6 +366,10 @@ impl Group {
 
     fn withdraw_support(&mut self, protocols: &[(String, Bytes)]) {
         for (name, _) in protocols {
+            debug_assert!(
+                self.supported.contains_key(name),
+                "every offered protocol is counted"
+            );
             let Some(count) = self.supported.get_mut(name) else {
                 continue;
             };
@@ -442,6 +485,10 @@ impl Group {
 
     /// Answer to a join in the present generation. Only the leader gets the members.
     pub(super) fn joined(&self, id: &str) -> Joined {
+        debug_assert!(
+            self.members.contains_key(id),
+            "only a member learns the generation"
+        );
         let is_leader = self.leader.as_deref() == Some(id);
         Joined {
             generation: self.generation,

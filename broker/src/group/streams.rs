@@ -210,6 +210,14 @@ impl Streams {
         }
         self.said -= thread.weight;
         self.changed.extend(Piece::of_member(id));
+        debug_assert!(
+            !self.members.is_empty() || self.said == 0,
+            "only members take bytes"
+        );
+        debug_assert!(
+            self.statics.len() <= self.members.len(),
+            "an instance id names a member"
+        );
         Some(thread)
     }
 

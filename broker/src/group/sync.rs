@@ -24,12 +24,17 @@ impl Group {
             effects.reply(origin, GroupReply::Synced(Err(error)));
             return;
         }
+        debug_assert!(
+            matches!(self.phase, Phase::CompletingRebalance | Phase::Stable),
+            "a sync in another phase would get no answer"
+        );
         let id = sync.key.member;
         match self.phase {
             Phase::CompletingRebalance => {
                 self.supersede(effects, &id, GroupError::RebalanceInProgress);
                 self.pending_sync.remove(&id);
                 if let Some(member) = self.members.get_mut(&id) {
+                    debug_assert!(member.is_idle(), "an earlier request was answered first");
                     member.sync = Some(origin);
                     member.session.clear();
                 }
@@ -87,6 +92,11 @@ impl Group {
 
     /// Writes the leader's assignment; members it left out get none, ids it made up are ignored.
     fn assign(&mut self, effects: &mut Effects, now: Now, assignments: Vec<(String, Bytes)>) {
+        debug_assert_eq!(
+            self.phase,
+            Phase::CompletingRebalance,
+            "the leader assigns in the sync phase"
+        );
         if self.is_assigning {
             return;
         }
@@ -159,6 +169,11 @@ impl Group {
     }
 
     fn assignment_failed(&mut self, effects: &mut Effects, now: Now, error: GroupError) {
+        debug_assert_eq!(
+            self.phase,
+            Phase::CompletingRebalance,
+            "only a pending assignment fails"
+        );
         self.refuse_syncs(effects, now, error);
         self.prepare_rebalance(effects, now);
     }

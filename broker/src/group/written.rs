@@ -208,6 +208,11 @@ impl Groups {
     /// Takes a group out of memory.
     pub(super) fn remove_group(&mut self, name: &str) {
         if let Some(group) = self.groups.remove(name) {
+            debug_assert_eq!(
+                group.member_count(),
+                0,
+                "a group with members is never removed"
+            );
             group.abandon(&mut self.effects);
         }
         self.count_groups();

@@ -34,6 +34,10 @@ impl<K: Ord, V> Recent<K, V> {
     }
 
     pub(super) fn put(&mut self, now: Instant, key: K, value: V) {
+        debug_assert!(
+            self.young.len() <= GENERATION_MAX,
+            "a generation is bounded"
+        );
         if self.young.len() >= GENERATION_MAX {
             self.old = std::mem::take(&mut self.young);
         }

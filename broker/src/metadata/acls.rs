@@ -93,6 +93,7 @@ impl AclTable {
         }
         self.count += 1;
         self.edition += 1;
+        debug_assert!(self.contains(&acl), "an inserted entry is found");
         Ok(())
     }
 
@@ -113,6 +114,11 @@ impl AclTable {
         release(&mut self.memberships, acl);
         self.count -= 1;
         self.edition += 1;
+        debug_assert!(!self.contains(acl), "a removed entry grants nothing");
+        debug_assert!(
+            self.count > 0 || self.by_principal.is_empty(),
+            "no index keeps an empty set"
+        );
     }
 
     fn contains(&self, acl: &Acl) -> bool {

@@ -189,6 +189,14 @@ impl Step {
 
     fn create(&mut self, spec: &TopicSpec) -> Result<(), MetadataError> {
         self.check_new(spec)?;
+        debug_assert!(
+            self.image.topic(spec.id).is_none(),
+            "a creation replaces no topic"
+        );
+        debug_assert!(
+            !self.image.is_deleted(spec.id),
+            "a deleted id is never reused"
+        );
         let topic = TopicState {
             name: spec.name.clone(),
             id: spec.id,
@@ -269,6 +277,10 @@ impl Step {
         }
         self.image.remove_topic(&topic, self.image.index);
         self.changes.push(Change::TopicDeleted(*id));
+        debug_assert!(
+            self.image.creator(*id).is_none(),
+            "a deleted topic counts for no user"
+        );
         Ok(())
     }
 

@@ -238,6 +238,10 @@ impl Image {
     pub(super) fn put_topic(&mut self, topic: TopicState) {
         if let Some(old) = self.by_id.get(&topic.id) {
             assert!(old.name == topic.name, "a topic changed its name");
+            debug_assert!(
+                old.partitions.len() <= topic.partitions.len(),
+                "partitions are never removed"
+            );
             self.partitions -= old.partitions.len() as u64;
         }
         self.partitions += topic.partitions.len() as u64;
@@ -248,6 +252,11 @@ impl Image {
             .insert_mut(topic.name.clone(), Arc::clone(&topic));
         self.by_id.insert_mut(topic.id, topic);
         debug_assert_eq!(self.by_id.size(), self.by_name.size());
+        debug_assert_eq!(
+            self.by_folded_name.size(),
+            self.by_name.size(),
+            "topic names do not collide"
+        );
     }
 
     /// Removes a topic and remembers its id as deleted at `index`.
@@ -261,6 +270,15 @@ impl Image {
         self.partitions -= topic.partitions.len() as u64;
         self.owners.remove(topic.id, topic.partitions.len());
         self.put_tombstone(topic.id, index);
+        debug_assert_eq!(
+            self.by_folded_name.size(),
+            self.by_id.size(),
+            "a topic leaves every index"
+        );
+        debug_assert!(
+            !self.by_id.is_empty() || self.partitions == 0,
+            "only topics have partitions"
+        );
     }
 
     /// Remembers a deleted id; forgets the oldest beyond [`TOMBSTONES_MAX`].
@@ -273,5 +291,9 @@ impl Image {
             self.tombstone_order.remove_mut(&oldest);
             self.tombstones.remove_mut(&oldest.1);
         }
+        debug_assert!(
+            self.tombstones.size() <= self.tombstone_order.size(),
+            "every tombstone can be evicted"
+        );
     }
 }

@@ -136,6 +136,14 @@ impl QuotaTable {
             true => _ = self.entities.remove_mut(&setting.entity),
             false => self.entities.insert_mut(setting.entity.clone(), values),
         }
+        debug_assert!(
+            self.working <= self.entities.size(),
+            "only entities limit request time"
+        );
+        debug_assert!(
+            self.storing <= self.entities.size(),
+            "only entities limit stored bytes"
+        );
         Ok(true)
     }
 

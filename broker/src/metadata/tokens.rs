@@ -47,6 +47,11 @@ impl Tokens {
                 .remove_mut(&(token.view.user.clone(), id.to_owned()));
             self.by_id.remove_mut(id);
         }
+        debug_assert_eq!(
+            self.by_id.size(),
+            self.by_user.size(),
+            "a token leaves both indexes"
+        );
     }
 
     pub(super) fn remove_of(&mut self, user: &str, is_meant: impl Fn(&&Token) -> bool) {
@@ -102,6 +107,11 @@ impl Image {
         }
         self.tokens.by_user.insert_mut((user.clone(), id.clone()));
         self.tokens.by_id.insert_mut(id.clone(), token);
+        debug_assert_eq!(
+            self.tokens.by_id.size(),
+            self.tokens.by_user.size(),
+            "a token is in both indexes"
+        );
         Ok(())
     }
 }

@@ -36,6 +36,14 @@ pub fn try_fetch(partition: &Partition, store: &mut Store, now: Now, fetch: &Fet
         Err(error) => return FetchStep::Done(Err(error)),
     };
     let upto = bounds.upto(fetch.isolation);
+    debug_assert!(
+        upto <= bounds.high_watermark,
+        "a fetch ends at the high watermark"
+    );
+    debug_assert!(
+        fetch.offset >= bounds.log_start,
+        "deleted records are not read"
+    );
     if fetch.offset >= upto {
         return FetchStep::Wait(FetchNeed::Data, bounds);
     }
@@ -61,6 +69,10 @@ pub fn try_fetch(partition: &Partition, store: &mut Store, now: Now, fetch: &Fet
 /// An answer without records.
 #[must_use]
 pub fn empty(bounds: &Visible) -> Fetched {
+    debug_assert!(
+        bounds.last_stable <= bounds.high_watermark,
+        "stable offsets are visible"
+    );
     Fetched {
         records: Records::new(),
         bytes: 0,
@@ -84,6 +96,10 @@ fn aborted(
     }
     let end = end_of(records).unwrap_or(from);
     let aborted = store.aborted_in(partition.log, from, end);
+    debug_assert!(
+        aborted.is_sorted_by_key(|one| one.first),
+        "clients expect aborted transactions in order"
+    );
     let told = aborted.iter().map(|one| (one.producer, one.first));
     told.collect()
 }

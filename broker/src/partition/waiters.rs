@@ -176,6 +176,16 @@ impl Waiters {
 
     /// Parks an already visible marker until it is on disk.
     pub fn park_marker(&mut self, waiter: AppendWaiter) {
+        debug_assert!(
+            matches!(waiter.target, AppendTarget::Marker { .. }),
+            "only markers wait for a flush"
+        );
+        debug_assert!(
+            self.markers
+                .back()
+                .is_none_or(|last| last.last_offset < waiter.last_offset),
+            "markers wait in offset order"
+        );
         self.markers.push_back(waiter);
     }
 
@@ -197,6 +207,11 @@ impl Waiters {
         assert!(
             self.has_room_for_fetch(origin),
             "the bound is checked before parking"
+        );
+        debug_assert!(!waiter.is_queued, "a new waiter is not in the retry queue");
+        debug_assert!(
+            waiter.need == FetchNeed::Data || waiter.timer.is_none(),
+            "a disk read has no deadline"
         );
         self.fetches.insert(origin, waiter);
     }
@@ -255,6 +270,10 @@ impl Waiters {
 
     /// Takes the oldest lookup; those that are queued are the oldest.
     pub fn pop_lookup(&mut self) -> Option<LookupWaiter> {
+        debug_assert!(
+            self.lookups_queued <= self.lookups.len(),
+            "queued lookups are parked"
+        );
         self.lookups_queued = self.lookups_queued.saturating_sub(1);
         self.lookups.pop_front()
     }

@@ -52,6 +52,10 @@ impl Watermark {
     /// Updates the watermark after the log has stored more; `true` if it rose. With one replica it
     /// equals the stored offset.
     pub fn advance(&mut self, stored: &LogBounds) -> bool {
+        debug_assert!(
+            stored.stored_upto <= stored.log_end,
+            "only appended records are stored"
+        );
         let is_higher = stored.stored_upto > self.high;
         self.high = self.high.max(stored.stored_upto);
         is_higher

@@ -43,6 +43,7 @@ impl Bucket {
 
     /// Refills up to now at the current rate.
     pub(super) fn bring_up(&mut self, account: &Account, now: Instant) {
+        debug_assert_eq!(self.quota, account.quota, "a bucket belongs to one quota");
         let was_full = self.fill(now);
         if self.rate != account.rate {
             self.rate = account.rate;
@@ -78,6 +79,7 @@ impl Bucket {
 
     /// Adopts the owner's balance, minus the charges that the owner has not seen.
     pub(super) fn learn(&mut self, now: Instant, left: f64) {
+        debug_assert!(self.untold >= 0.0, "only positive charges are reported");
         self.fill(now);
         self.left = (left - self.untold).min(capacity(self.quota, self.rate));
     }

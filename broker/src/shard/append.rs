@@ -55,6 +55,7 @@ impl Shard {
             scrutiny,
             transaction,
         } = append;
+        debug_assert_eq!(info.len(), batch.len(), "the header describes this batch");
         let log = match self.locate(&topic, partition) {
             Ok(log) => log,
             Err(error) => return self.refuse_append(origin, error.into()),
@@ -105,6 +106,7 @@ impl Shard {
             return Err(PartitionError::Busy.into());
         }
         let appended = self.store.append(now, log, batch, &info).map_err(refused)?;
+        debug_assert!(!info.is_control, "markers have their own waiters");
         let last_offset = appended.last_offset;
         let target = AppendTarget::Internal(serial);
         partition.waiters.park_append(AppendWaiter {
@@ -192,6 +194,7 @@ impl Shard {
             candidate.info = BatchInfo::parse_header(&candidate.batch)?;
         }
         let Candidate { batch, info, .. } = candidate;
+        debug_assert!(!info.is_control, "clients write no markers");
         let appended = self.store.append(now, log, batch, &info).map_err(refused)?;
         let records = u64::from(info.records);
         partition.traffic.appended_records += records;
@@ -209,6 +212,10 @@ impl Shard {
     }
 
     fn answer_or_park(&mut self, log: LogId, placed: Placed, (origin, acks): (Origin, Acks)) {
+        debug_assert!(
+            placed.base_offset <= placed.last_offset,
+            "a batch has at least one offset"
+        );
         let bounds = self.advance_watermark(log, &placed.bounds);
         let is_durable = bounds.is_some_and(|bounds| placed.last_offset < bounds.high_watermark);
         if acks != Acks::None && !is_durable {
@@ -224,6 +231,10 @@ impl Shard {
     }
 
     fn park_append(&mut self, log: LogId, placed: Placed, origin: Origin) {
+        debug_assert!(
+            self.directory.get(log).is_some(),
+            "an append without a partition would get no answer"
+        );
         let Some(partition) = self.directory.get_mut(log) else {
             return;
         };
@@ -234,6 +245,10 @@ impl Shard {
             header,
             ..
         } = placed;
+        debug_assert!(
+            last_offset >= partition.watermark.high(),
+            "a durable append is answered at once"
+        );
         let target = AppendTarget::Client {
             origin,
             base_offset,
@@ -277,6 +292,10 @@ impl Shard {
             .get_mut(log)
             .and_then(|partition| partition.waiters.pop_append(bounds.high_watermark))
         {
+            debug_assert!(
+                waiter.last_offset < stored.stored_upto,
+                "only stored records are acknowledged"
+            );
             match waiter.target {
                 AppendTarget::Client {
                     origin,

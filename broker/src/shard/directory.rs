@@ -28,12 +28,21 @@ pub(super) struct Directory {
 
 impl Directory {
     pub(super) fn insert(&mut self, partition: Partition) {
+        assert!(
+            !self.logs.contains_key(&partition.tp),
+            "a partition has one log"
+        );
         self.strays.remove(&partition.tp);
         self.logs.insert(partition.tp, partition.log);
         self.by_name.insert(partition.tp, partition.log);
         let log = partition.log;
         let replaced = self.partitions.insert(log, Box::new(partition));
         assert!(replaced.is_none(), "a log serves one partition");
+        debug_assert_eq!(
+            self.logs.len(),
+            self.by_name.len(),
+            "a partition is in both indexes"
+        );
     }
 
     pub(super) fn insert_stray(&mut self, tp: TopicPartition, log: LogId) {
@@ -61,8 +70,18 @@ impl Directory {
     /// Takes a partition out; its log is the caller's to delete.
     pub(super) fn remove(&mut self, log: LogId) -> Option<Partition> {
         let partition = self.partitions.remove(&log)?;
+        assert_eq!(
+            self.logs.get(&partition.tp),
+            Some(&log),
+            "the index names this log"
+        );
         self.logs.remove(&partition.tp);
         self.by_name.remove(&partition.tp);
+        debug_assert_eq!(
+            self.by_name.len(),
+            self.partitions.len(),
+            "a partition leaves every index"
+        );
         Some(*partition)
     }
 

@@ -115,6 +115,14 @@ impl Shard {
         let Some(waiter) = partition.waiters.take_fetch(origin) else {
             return;
         };
+        debug_assert_eq!(waiter.need, FetchNeed::Data, "a disk read has no deadline");
+        debug_assert!(
+            waiter
+                .fetch
+                .wait_until
+                .is_some_and(|until| until <= now.instant),
+            "a fetch never expires early"
+        );
         let fetch = Fetch {
             wait_until: None,
             ..waiter.fetch
@@ -179,12 +187,25 @@ impl Shard {
     }
 
     fn advance_fetch(&mut self, now: Now, log: LogId, (origin, fetch): (Origin, Fetch)) {
+        debug_assert!(
+            self.directory.get(log).is_some(),
+            "a fetch without a partition would get no answer"
+        );
         let Some(partition) = self.directory.get_mut(log) else {
             return;
         };
         let (need, bounds) = match try_fetch(partition, &mut self.store, now, &fetch) {
             FetchStep::Done(result) => {
                 if let Ok(fetched) = &result {
+                    debug_assert_eq!(
+                        fetched.records.iter().map(bytes::Bytes::len).sum::<usize>(),
+                        fetched.bytes,
+                        "the length matches the records"
+                    );
+                    debug_assert!(
+                        fetched.diverging.is_none() || fetched.bytes == 0,
+                        "a diverged consumer gets no records"
+                    );
                     let bytes = u64::try_from(fetched.bytes).unwrap_or(u64::MAX);
                     partition.traffic.fetched_bytes += bytes;
                     self.meters.fetched.add(bytes);

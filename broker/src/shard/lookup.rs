@@ -105,6 +105,10 @@ impl Shard {
     }
 
     fn advance_lookup(&mut self, now: Now, log: LogId, waiter: LookupWaiter) {
+        debug_assert!(
+            self.directory.get(log).is_some(),
+            "a lookup without a partition would get no answer"
+        );
         let Some(partition) = self.directory.get_mut(log) else {
             return;
         };
@@ -120,6 +124,10 @@ impl Shard {
     }
 
     fn park_lookup(&mut self, log: LogId, waiter: LookupWaiter) {
+        debug_assert!(
+            lookup::is_search(waiter.query.query),
+            "only timestamp searches wait"
+        );
         match self.directory.get_mut(log) {
             Some(partition) if partition.waiters.has_room_for_lookup() => {
                 partition.waiters.park_lookup(waiter);
@@ -153,6 +161,10 @@ impl Shard {
         if !partition.waiters.has_room_for_deletion() {
             return Err(DeleteRecordsError::Read(PartitionError::Busy.into()));
         }
+        assert!(
+            before <= bounds.high_watermark,
+            "only visible records are deleted"
+        );
         partition.waiters.park_deletion(origin, before);
         if before > bounds.log_start {
             self.store.delete_records(now, log, before);

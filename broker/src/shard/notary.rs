@@ -91,6 +91,7 @@ impl Shard {
         write: WriteId,
         result: Result<(), AuditError>,
     ) {
+        debug_assert_eq!(write.series(), SERIES, "the write is the notary's");
         let (origin, head) = self.notary.writes.remove(&write).unwrap_or_default();
         if let Some(origin) = origin {
             self.reply(origin, AuditReply::Appended(result));
@@ -140,6 +141,10 @@ impl Shard {
         let is_due = is_first || entries.is_empty() || chain.unsigned() >= UNSIGNED_MAX;
         let head = is_due.then(|| chain.sign(now.wall, &config.cluster_id, key));
         records.extend(head.clone());
+        debug_assert!(
+            chain.unsigned() < UNSIGNED_MAX,
+            "unsigned records are bounded"
+        );
         let batch = batch_of(now, &records).ok_or(AuditError::Unavailable)?;
         self.notary.appends += 1;
         let write = WriteId::of(SERIES, self.notary.appends);
@@ -155,6 +160,10 @@ impl Shard {
     }
 
     fn resume_chain(&mut self, now: Now, log: LogId) -> Result<Chain, AuditError> {
+        debug_assert!(
+            self.notary.writes.is_empty(),
+            "the chain resumes before its first append"
+        );
         let (bounds, upto) = self
             .store
             .bounds(log)

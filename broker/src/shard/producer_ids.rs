@@ -62,6 +62,10 @@ impl Shard {
     pub(super) fn want_producer_id(&mut self, now: Now, wanted: Wanted) {
         let origin = wanted.0;
         if let Some(id) = self.producer_ids.take() {
+            debug_assert!(
+                self.producer_ids.waiters.is_empty(),
+                "clients wait only while no id is left"
+            );
             self.give_producer_id(now, wanted, id);
         } else if self.producer_ids.waiters.len() < WAITERS_MAX {
             let timer = self
@@ -94,6 +98,10 @@ impl Shard {
 
     fn ask_for_producer_ids(&mut self, now: Now) {
         if self.producer_ids.wants_block() {
+            debug_assert!(
+                !self.producer_ids.is_asking,
+                "one block is requested at a time"
+            );
             let command = MetadataCommand::AllocateProducerIds(self.config.broker.broker);
             self.producer_ids.is_asking = self.propose(now, command, Pending::ProducerIds);
         }
@@ -101,6 +109,15 @@ impl Shard {
 
     /// Serves the waiting clients from a new block.
     pub(super) fn handle_producer_ids(&mut self, now: Now, first: ProducerId) {
+        debug_assert!(self.producer_ids.is_asking, "the block was requested");
+        debug_assert!(
+            self.producer_ids.next.is_none(),
+            "no spare block is overwritten"
+        );
+        debug_assert!(
+            first.get() >= self.producer_ids.present.end,
+            "no id is issued twice"
+        );
         self.producer_ids.is_asking = false;
         let block = first.get()..first.get().saturating_add(limits::PRODUCER_ID_BLOCK);
         if self.producer_ids.present.is_empty() {
@@ -132,6 +149,7 @@ impl Shard {
     pub(super) fn expire_producer_id(&mut self, origin: Origin) {
         let waiters = &mut self.producer_ids.waiters;
         let at = waiters.iter().position(|((one, _), _)| *one == origin);
+        debug_assert!(at.is_some(), "an answered client has no timer");
         if let Some((wanted, _)) = at.and_then(|at| waiters.remove(at)) {
             self.refuse_producer_id(wanted, &MetadataError::TimedOut);
         }

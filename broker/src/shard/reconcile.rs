@@ -39,6 +39,11 @@ struct Policies {
 impl Shard {
     /// Matches a recovered store against the image.
     pub(super) fn reconcile(&mut self, now: Now) {
+        debug_assert_eq!(
+            self.directory.len(),
+            0,
+            "the store is reconciled before it serves"
+        );
         self.limit_compaction();
         for (log, tp) in self.store.logs() {
             if self.image.is_deleted(tp.topic) {
@@ -55,6 +60,11 @@ impl Shard {
 
     /// Applies the image's changes to the store.
     pub(super) fn apply_changes(&mut self, now: Now, image: Arc<Image>, changes: &[Change]) {
+        debug_assert_eq!(
+            self.phase,
+            super::Phase::Running,
+            "a stopping shard creates no log"
+        );
         let old = std::mem::replace(&mut self.image, Arc::clone(&image));
         let mut deleted = BTreeSet::new();
         for change in changes {
@@ -130,6 +140,10 @@ impl Shard {
     }
 
     fn sync_partition(&mut self, now: Now, tp: TopicPartition, policies: &Policies) -> LogId {
+        debug_assert!(
+            self.is_served_here(tp),
+            "only the owner has a partition's log"
+        );
         if let Some(log) = self.directory.log_of(tp) {
             if let Some(partition) = self.directory.get_mut(log) {
                 partition.rules = policies.rules;
@@ -228,6 +242,10 @@ impl Shard {
     }
 
     fn drop_topic(&mut self, now: Now, id: TopicId) {
+        debug_assert!(
+            self.image.topic(id).is_none(),
+            "the logs of a live topic are never deleted"
+        );
         for log in self.directory.logs_of_topic(id) {
             self.drop_partition(now, log);
         }
@@ -279,6 +297,7 @@ impl Shard {
         while let Some(origin) = waiters.pop_any_deletion() {
             self.reply_deletion_failed(origin, unknown.clone());
         }
+        debug_assert!(waiters.is_empty(), "every waiter was answered");
     }
 
     fn reply_deletion_failed(&mut self, origin: Origin, error: PartitionError) {

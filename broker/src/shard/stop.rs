@@ -51,6 +51,10 @@ impl Shard {
         }
         self.sign_chain(now);
         self.phase.become_next(Phase::Stopping);
+        debug_assert!(
+            !self.store.is_shut_down(),
+            "the store stops after the shard"
+        );
         for log in self.directory.logs() {
             self.finish_readers(log);
         }
@@ -74,6 +78,11 @@ impl Shard {
 
     /// Answers a command that came too late: clients look for another broker.
     pub(super) fn refuse_stopping(&mut self, origin: Origin, command: Command) {
+        debug_assert_ne!(
+            self.phase,
+            Phase::Running,
+            "a running shard serves commands"
+        );
         let gone = PartitionError::NotLeader;
         let late = MetadataError::TimedOut;
         let reply: Option<Reply> = match command {
@@ -121,6 +130,10 @@ impl Shard {
     }
 
     fn abandon_writers(&mut self, log: LogId) {
+        debug_assert!(
+            self.store.is_shut_down(),
+            "an append is given up only when it cannot become durable"
+        );
         while let Some(waiter) = self
             .directory
             .get_mut(log)
@@ -146,6 +159,12 @@ impl Shard {
             let error = DeleteRecordsError::Read(PartitionError::NotLeader.into());
             self.reply(origin, PartitionReply::RecordsDeleted(Err(error)));
         }
+        debug_assert!(
+            self.directory
+                .get(log)
+                .is_none_or(|one| one.waiters.is_empty()),
+            "every waiter was answered"
+        );
     }
 }
 

@@ -75,6 +75,10 @@ impl Shard {
         (log, membership): (LogId, Option<&Membership>),
         (origin, candidate): (Origin, Candidate),
     ) {
+        debug_assert!(
+            candidate.info.is_transactional,
+            "other batches need no coordinator"
+        );
         match self.entrance(now, log, &candidate.info) {
             Entrance::Open => self.admit(now, origin, candidate),
             Entrance::Asks(producer) => {
@@ -134,6 +138,10 @@ impl Shard {
         let (Some(membership), Some(partition), None) = (membership, partition, refused) else {
             return self.refuse_parked(parked, refused.unwrap_or(TransactionError::NotAvailable));
         };
+        debug_assert!(
+            self.errands.joins.len() <= self.errands.parked,
+            "every join has a parked request"
+        );
         self.errands.parked += 1;
         let waiting = self.errands.joins.entry((log, producer)).or_default();
         waiting.push(parked);
@@ -203,6 +211,11 @@ impl Shard {
     ) {
         let parked = self.errands.joins.remove(&place).unwrap_or_default();
         self.errands.parked -= parked.len();
+        debug_assert_eq!(
+            self.errands.joins.is_empty(),
+            self.errands.parked == 0,
+            "the count mirrors the joins"
+        );
         for parked in parked {
             match (result, parked) {
                 (Ok(()), Parked::Append(origin, candidate)) => {
@@ -248,6 +261,11 @@ impl Shard {
 
     /// At shutdown, redirects the requests that wait for a coordinator to another broker.
     pub(super) fn abandon_joins(&mut self) {
+        debug_assert_eq!(
+            self.errands.joins.values().map(Vec::len).sum::<usize>(),
+            self.errands.parked,
+            "the count mirrors the joins"
+        );
         while let Some((_, parked)) = self.errands.joins.pop_first() {
             for parked in parked {
                 self.refuse_parked(parked, TransactionError::NotAvailable);
@@ -320,6 +338,10 @@ impl Shard {
         };
         let batch = marker.build(id, epoch, now.wall.as_millis());
         let info = BatchInfo::parse_header(&batch)?;
+        debug_assert!(
+            info.is_control,
+            "consumers must not see a marker as a record"
+        );
         let appended = self.store.append(now, log, batch, &info);
         let last_offset = appended.map_err(super::append::refused)?.last_offset;
         partition.waiters.park_append(AppendWaiter {
@@ -330,6 +352,12 @@ impl Shard {
                 outcome: end.outcome,
             },
         });
+        debug_assert!(
+            self.store
+                .producer(log, id)
+                .is_none_or(|known| known.transaction.is_none()),
+            "a marker ends the transaction"
+        );
         Ok(Some(log))
     }
 

@@ -55,6 +55,14 @@ impl Transactions {
             Ending::Wait => return self.wait(place, super::requests::Request::End(end), fresh),
             Ending::Refused(error) => return Some(TransactionReply::Identity(Err(error))),
         };
+        assert!(
+            transaction.stored.outcome().is_none(),
+            "an outcome never changes"
+        );
+        assert!(
+            outcome == Outcome::Aborted || transaction.stored.phase == Phase::Ongoing,
+            "only an open transaction commits"
+        );
         let mut stored = decided(transaction.stored.clone(), outcome, place.now);
         stored.enrolment = end.enrolment;
         if end.enrolment == Enrolment::Implicit {
@@ -80,6 +88,11 @@ impl Transactions {
         let Some(transaction) = self.known.get_mut(id) else {
             return;
         };
+        assert_eq!(
+            transaction.stored.phase,
+            Phase::Ongoing,
+            "only an open transaction is fenced"
+        );
         let mut stored = decided(transaction.stored.clone(), Outcome::Aborted, now);
         stored.producer = fenced(stored.producer);
         transaction.write(&mut self.desk, stored, None);
@@ -203,6 +216,11 @@ impl Transactions {
             partitions: std::collections::BTreeSet::new(),
             ..stored.clone().become_next(phase, now.wall)
         };
+        debug_assert_eq!(
+            stored.producer,
+            transaction.stored.successor(),
+            "the producer keeps the identity that it was told"
+        );
         transaction.write(&mut self.desk, stored, None);
         transaction.arm(&mut self.desk, now, &self.config);
         self.resume(now, id);

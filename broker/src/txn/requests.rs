@@ -265,6 +265,10 @@ impl Transactions {
             stored.partitions.clear();
             stored.started = Some(now);
         }
+        debug_assert!(
+            transaction.unmarked.is_empty(),
+            "the previous transaction has all its markers"
+        );
         stored.enrolment = enrolment;
         stored.partitions.extend(add.partitions);
         let answer = TransactionReply::Done(Ok(()));
@@ -366,7 +370,15 @@ impl Transactions {
     ) -> Option<TransactionReply> {
         let refused = request.refused(TransactionError::Ending);
         let id = request.id().to_owned();
+        debug_assert!(
+            self.known.contains_key(&id),
+            "a request for an unknown id would get no answer"
+        );
         let transaction = self.known.get_mut(&id)?;
+        debug_assert!(
+            transaction.stored.outcome().is_some(),
+            "requests wait only for markers"
+        );
         if transaction.waiting.len() >= WAITING_MAX {
             return Some(refused);
         }
@@ -388,6 +400,10 @@ impl Transactions {
         let Some(transaction) = self.known.get_mut(id) else {
             return;
         };
+        debug_assert!(
+            transaction.stored.outcome().is_none(),
+            "requests resume after the markers"
+        );
         transaction.patience.clear();
         let partition = transaction.partition;
         for waiting in std::mem::take(&mut transaction.waiting) {

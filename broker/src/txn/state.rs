@@ -278,11 +278,24 @@ impl Transaction {
         };
         let write = desk.append(self.partition, vec![record], then);
         let before = std::mem::replace(&mut self.stored, stored);
+        debug_assert!(
+            self.writes.back().is_none_or(|(last, _)| *last < write),
+            "writes are queued in order"
+        );
         self.writes.push_back((write, before));
     }
 
     /// Writes its tombstone.
     pub(super) fn retire(&mut self, desk: &mut Desk<Then, TimerKey>) {
+        assert_ne!(
+            self.stored.phase,
+            Phase::Ongoing,
+            "an open transaction never expires"
+        );
+        assert!(
+            self.stored.outcome().is_none(),
+            "an outcome is kept until its markers are written"
+        );
         let then = Then {
             id: self.id.clone(),
             answers: Vec::new(),

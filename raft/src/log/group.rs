@@ -63,6 +63,11 @@ impl FileHeader {
         out.u64(self.previous.end);
         out.u64(self.first_sequence);
         let mut block = out.into_vec();
+        assert_eq!(
+            block.len(),
+            FILE_HEADER_BYTES,
+            "the decoder expects the checksum here"
+        );
         let crc = crc32c::crc32c(&block);
         block.extend_from_slice(&crc.to_le_bytes());
         pad_to_block(block)
@@ -142,6 +147,10 @@ impl GroupHeader {
         out.count(payload.len());
         out.u32(crc32c::crc32c(payload));
         let mut group = out.into_vec();
+        assert!(
+            group.len() <= GROUP_HEADER_BYTES - 4,
+            "padding cuts off no field"
+        );
         group.resize(GROUP_HEADER_BYTES - 4, 0);
         let crc = crc32c::crc32c(&group);
         group.extend_from_slice(&crc.to_le_bytes());

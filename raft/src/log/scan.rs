@@ -213,6 +213,7 @@ fn has_later_group(bytes: &[u8], uid: u64, sequence: u64) -> bool {
 /// A later group that begins inside the log replaces the entries from there on; one that begins
 /// beyond it follows a snapshot that was installed in between.
 fn merge(entries: &mut Vec<Entry>, group: Vec<Entry>) {
+    assert!(!group.is_empty(), "the decoder refuses an empty group");
     let first = group.first().map_or(0, |entry| entry.index);
     let is_beyond = entries.last().is_some_and(|last| first > last.index + 1);
     if is_beyond {
@@ -220,5 +221,9 @@ fn merge(entries: &mut Vec<Entry>, group: Vec<Entry>) {
     }
     let kept = entries.partition_point(|entry| entry.index < first);
     entries.truncate(kept);
+    assert!(
+        entries.last().is_none_or(|last| last.index + 1 == first),
+        "merged entries leave no gap"
+    );
     entries.extend(group);
 }

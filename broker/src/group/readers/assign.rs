@@ -265,6 +265,10 @@ impl<'a> Plan<'a> {
         if let Some(front) = ranks.first() {
             fronts.remove(front);
         }
+        debug_assert!(
+            ranks.contains(&(self.loads[reader], reader)),
+            "ranks mirror the loads"
+        );
         ranks.remove(&(self.loads[reader], reader));
         ranks.insert((load, reader));
         fronts.extend(ranks.first());
@@ -285,6 +289,7 @@ impl<'a> Plan<'a> {
             let Some((load, reader)) = fronts.first().copied() else {
                 return;
             };
+            debug_assert_eq!(self.loads[reader], load, "the fronts are current");
             self.owners[partition] = Some(reader);
             self.load(reader, load + 1, &mut fronts);
         }
@@ -320,6 +325,16 @@ impl<'a> Plan<'a> {
             let Some(partition) = held.get_mut(&from).and_then(Vec::pop) else {
                 continue;
             };
+            debug_assert_eq!(
+                self.owners[partition],
+                Some(from),
+                "only its owner gives a partition away"
+            );
+            debug_assert_eq!(self.loads[from], most, "the givers are current");
+            debug_assert!(
+                self.subscriptions[topic].contains(&self.group.subscribers[to].subscription),
+                "only a subscriber gets a partition"
+            );
             givers.insert((most - 1, from));
             givers.remove(&(least, to));
             givers.insert((least + 1, to));

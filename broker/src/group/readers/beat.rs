@@ -129,6 +129,11 @@ impl Group {
         (found, mut beat, classic): (Found, Beat, Option<ClassicReader>),
         topics: &dyn Topics,
     ) -> Result<Beaten, GroupError> {
+        debug_assert_eq!(
+            self.phase,
+            Phase::Consumer,
+            "the broker assigns in this group"
+        );
         let is_whole = beat.rebalance_timeout_ms.is_some()
             && (beat.topics.is_some() || beat.pattern.is_some())
             && beat.owned.is_some();
@@ -200,6 +205,10 @@ impl Group {
                 }
             }
         }
+        debug_assert!(
+            self.readers.members.contains_key(&id),
+            "the sender is now a member"
+        );
         id
     }
 
@@ -282,6 +291,14 @@ impl Group {
             return false;
         }
         self.readers.release(number, step.given_up);
+        debug_assert!(
+            step.taken.iter().all(|one| self
+                .readers
+                .owners
+                .get(one)
+                .is_none_or(|owner| *owner == number)),
+            "a partition has one owner"
+        );
         let taken = step.taken.into_iter().map(|one| (one, number));
         self.readers.owners.extend(taken);
         self.readers.unwritten.insert(Part::Standing(id.to_owned()));
@@ -296,6 +313,10 @@ impl Group {
         beat: &Beat,
         topics: &dyn Topics,
     ) -> Result<Beaten, GroupError> {
+        debug_assert!(
+            matches!(beat.wish, Wish::Leave | Wish::Pause),
+            "only a leaving member is removed"
+        );
         let id = self.readers.named(&beat.member, beat.instance.as_deref())?;
         if beat.wish == Wish::Pause {
             self.pause_reader(&id);
@@ -330,6 +351,11 @@ impl Group {
         ids: &[String],
         topics: &dyn Topics,
     ) {
+        debug_assert_eq!(
+            self.phase,
+            Phase::Consumer,
+            "the broker assigns in this group"
+        );
         let before = self.readers.len();
         for id in ids {
             self.readers.remove(effects, &self.name, id);
@@ -475,6 +501,7 @@ impl Readers {
 
     /// Applies the attributes in a heartbeat.
     fn update(&mut self, id: &str, beat: Beat, classic: Option<ClassicReader>) {
+        debug_assert!(self.members.contains_key(id), "the member was enrolled");
         let Some(reader) = self.members.get_mut(id) else {
             return;
         };
@@ -561,6 +588,10 @@ impl Readers {
 
     /// Makes new targets.
     fn assign(&mut self) {
+        debug_assert!(
+            self.target_epoch < self.epoch,
+            "an epoch has one assignment"
+        );
         let assignor = self.assignor();
         let Some(found) = &self.topics else {
             // A restarted group keeps its targets until its topics are known. A new one has none:
@@ -570,6 +601,12 @@ impl Readers {
         };
         let topics: Vec<_> = found.values().copied().collect();
         let (places, numbers) = self.subscriptions.places(found);
+        debug_assert!(
+            self.members
+                .values()
+                .all(|reader| numbers.contains_key(&reader.subscription.number)),
+            "subscriptions mirror the members"
+        );
         let subscribers = self.members.iter().map(|(id, reader)| Subscriber {
             id,
             instance: reader.instance.as_deref(),

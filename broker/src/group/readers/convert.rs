@@ -55,6 +55,10 @@ impl Group {
             | Phase::CompletingRebalance
             | Phase::Stable => {}
         }
+        debug_assert!(
+            self.readers.is_empty(),
+            "a classic group has only classic members"
+        );
         let members = self.members.iter();
         let readers =
             members.map(|(id, member)| Some((id.clone(), self.as_reader(member, topics)?)));
@@ -140,6 +144,9 @@ impl Group {
         self.is_assigning = false;
         self.rebalance.clear();
         self.sync_phase.clear();
+        debug_assert!(self.statics.is_empty(), "an instance id names a member");
+        debug_assert!(self.supported.is_empty(), "only members offer protocols");
+        debug_assert!(self.pending_sync.is_empty(), "only members sync");
     }
 
     /// Downgrades the group once only classic members remain.
@@ -158,6 +165,14 @@ impl Group {
         now: Now,
         topics: &dyn Topics,
     ) {
+        debug_assert_eq!(self.phase, Phase::Consumer, "the broker assigned until now");
+        debug_assert!(
+            self.readers
+                .members
+                .values()
+                .all(|reader| reader.classic.is_some()),
+            "a downgrade drops no member"
+        );
         let ids: Vec<String> = self.readers.members.keys().cloned().collect();
         let mut members = Vec::with_capacity(ids.len());
         for id in ids {

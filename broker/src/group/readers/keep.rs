@@ -43,6 +43,13 @@ impl Group {
             group: self.name.clone(),
         };
         let write = effects.desk.append(self.partition, records, then);
+        debug_assert!(
+            self.readers
+                .writes
+                .last_key_value()
+                .is_none_or(|(last, _)| *last < write),
+            "answers wait for the newest write"
+        );
         self.readers.writes.insert(write, parts);
     }
 
@@ -66,6 +73,7 @@ impl Group {
 
     /// Tombstones for every member record that may be in the log, and their parts.
     pub(in crate::group) fn bury_readers(&mut self) -> (Vec<Record>, BTreeSet<Part>) {
+        debug_assert!(self.readers.is_empty(), "live members get no tombstones");
         let mut parts = std::mem::take(&mut self.readers.unwritten);
         // Writes in flight may still succeed or fail.
         parts.extend(self.readers.writes.values().flatten().cloned());
@@ -112,6 +120,10 @@ impl Group {
         {
             effects.reply(origin, reply);
         }
+        debug_assert!(
+            readers.waiting.is_empty() || !readers.writes.is_empty(),
+            "an answer waits only for a write"
+        );
     }
 
     /// The group leaves memory.

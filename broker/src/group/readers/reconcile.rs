@@ -152,6 +152,10 @@ impl Standing {
         } else if !step.given_up.is_empty() || before != (self.epoch, self.progress) {
             step.kind = Change::Progress;
         }
+        debug_assert!(
+            step.taken.is_empty() || self.epoch == goal.epoch,
+            "partitions are granted in the target's epoch"
+        );
         step
     }
 
@@ -161,6 +165,10 @@ impl Standing {
         goal: &Goal<'_>,
         is_free: impl Fn(&TopicPartition) -> bool,
     ) -> Vec<TopicPartition> {
+        debug_assert!(
+            self.revoking.is_empty(),
+            "a member releases before it advances"
+        );
         self.epoch = goal.epoch;
         self.progress = Progress::Stable;
         let mut taken = Vec::new();
@@ -175,6 +183,10 @@ impl Standing {
                 self.progress = Progress::Waiting;
             }
         }
+        debug_assert!(
+            self.progress != Progress::Stable || self.assigned.len() == goal.target.len(),
+            "a stable member has exactly its target"
+        );
         taken
     }
 

@@ -42,6 +42,10 @@ impl Names {
 
     /// Drops a reference to a name.
     pub(super) fn remove(&mut self, name: &str) {
+        debug_assert!(
+            self.counts.contains_key(name),
+            "a name is released once per reference"
+        );
         let Some(count) = self.counts.get_mut(name) else {
             return;
         };
@@ -119,6 +123,12 @@ impl Subscriptions {
     /// Drops a reference to a subscription.
     pub(super) fn remove(&mut self, topics: &BTreeSet<String>, pattern: Option<&str>) {
         let pattern = pattern.unwrap_or_default();
+        debug_assert!(
+            self.all
+                .get(topics)
+                .is_some_and(|all| all.contains_key(pattern)),
+            "a subscription is released once per member"
+        );
         let Some(by_pattern) = self.all.get_mut(topics) else {
             return;
         };
@@ -208,6 +218,10 @@ impl Subscriptions {
                     let own = names.filter_map(|name| index.get(name.as_str()).copied());
                     own.collect::<BTreeSet<_>>().into_iter().collect()
                 });
+                debug_assert!(
+                    own.last().is_none_or(|last| *last < found.len()),
+                    "cached indexes refer to the current topics"
+                );
                 numbers.insert(shared.share.number, places.len());
                 places.push(own);
             }

@@ -74,6 +74,10 @@ impl Streams {
             }
             Wish::Leave | Wish::Pause => return self.leave(turn.effects, beat),
         }
+        debug_assert!(
+            self.members.contains_key(&beat.member),
+            "the sender is now a member"
+        );
         self.note_shutdown(&beat);
         self.note_offsets(turn, &mut beat);
         let delay = self.retarget(turn).err();
@@ -223,6 +227,10 @@ impl Streams {
         effects: &mut Effects,
         beat: StreamsBeat,
     ) -> Result<StreamsBeaten, StreamsRefused> {
+        debug_assert!(
+            matches!(beat.wish, Wish::Leave | Wish::Pause),
+            "only a leaving member is removed"
+        );
         // A member that was dropped may still have met the error that must stop the application.
         self.note_shutdown(&beat);
         self.end_shutdown();
@@ -305,6 +313,11 @@ impl Streams {
         });
         let candidates: Vec<_> = candidates.collect();
         let targets = assign(&self.demand(&turn.settings), &candidates);
+        debug_assert_eq!(
+            targets.len(),
+            self.members.len(),
+            "every member gets a target"
+        );
         for ((id, thread), target) in self.members.iter_mut().zip(targets) {
             if thread.target != target {
                 thread.target = target;

@@ -96,6 +96,11 @@ impl Group {
     }
 
     pub(super) fn become_streams(&mut self, effects: &mut Effects, now: Now, streams: Streams) {
+        debug_assert_eq!(
+            self.member_count(),
+            0,
+            "only an empty group changes its protocol"
+        );
         self.dissolve(effects);
         self.enter(Phase::Streams, now.wall);
         PROTOCOL_TYPE.clone_into(&mut self.protocol_type);
@@ -107,6 +112,11 @@ impl Group {
         let Some(mut streams) = self.streams.take() else {
             return;
         };
+        debug_assert_eq!(
+            self.phase,
+            Phase::Streams,
+            "only a streams group has a topology"
+        );
         let ids: Vec<String> = streams.members.keys().cloned().collect();
         for id in ids {
             streams.remove(effects, &id);
