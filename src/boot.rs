@@ -242,7 +242,7 @@ pub(crate) fn serve(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Resul
     let published = ready.as_mut().map_or(Ok(()), |ready| {
         ready.publish(serving.kafka, serving.http, &serving.listeners)
     });
-    let supervisor = Supervisor::find();
+    let supervisor = Supervisor::from_environment();
     if published.is_ok() {
         supervisor.ready();
         greet(&serving);

@@ -105,7 +105,7 @@ pub(crate) fn say(text: &str) -> bool {
     let Some(lines) = LOG.get() else {
         return false;
     };
-    lines.take(format!("{text}\n").as_bytes());
+    lines.push_line(format!("{text}\n").as_bytes());
     true
 }
 
@@ -118,7 +118,7 @@ pub(crate) fn flush() {
 
 /// The events logged since the last call.
 pub(crate) fn take_events() -> Vec<Event> {
-    EVENTS.get().map_or_else(Vec::new, Recorder::take)
+    EVENTS.get().map_or_else(Vec::new, Recorder::take_events)
 }
 
 /// The number of dropped lines.
@@ -194,7 +194,7 @@ struct Handing(Lines);
 
 impl Write for Handing {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.0.take(line);
+        self.0.push_line(line);
         Ok(line.len())
     }
 

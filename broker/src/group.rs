@@ -264,19 +264,19 @@ impl Guest for Groups {
                     Phase::Streams => group.thread_due(effects, now, wake_up, &member),
                     _ => group.session_due(effects, now, wake_up, &member),
                 }
-                group.settle(effects);
+                group.recount_memory(effects);
             }
             TimerKey::Patterns { .. } => {
                 group.patterns_due(effects, now, wake_up, topics);
-                group.settle(effects);
+                group.recount_memory(effects);
             }
             TimerKey::Rebalance { .. } => {
                 group.rebalance_due(effects, now, wake_up);
-                group.settle(effects);
+                group.recount_memory(effects);
             }
             TimerKey::PendingSync { .. } => {
                 group.sync_phase_due(effects, now, wake_up);
-                group.settle(effects);
+                group.recount_memory(effects);
             }
             TimerKey::Expiry { .. } => {
                 if group.expiry_due(effects, now, wake_up) == Remains::Nothing {

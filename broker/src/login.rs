@@ -235,7 +235,7 @@ impl Logins {
                 if let Ok(proven) = &result {
                     self.cache.put(scene.now.instant, key, proven.clone());
                 }
-                self.settle(scene, &attempt, &charge, result)
+                self.decide_charged(scene, &attempt, &charge, result)
             }
             Some(Exchange::Doomed) | None => LoginStep::Refused {
                 delay: REFUSAL_DELAY,
@@ -365,12 +365,12 @@ impl Logins {
         let welcome = result.and_then(|proof| self.welcome(scene, attempt, guesser, proof));
         welcome.unwrap_or_else(|reason| {
             let charge = self.budget.charge(scene.now.instant, guesser);
-            self.settle(scene, attempt, &charge, Err(reason))
+            self.decide_charged(scene, attempt, &charge, Err(reason))
         })
     }
 
     /// The verdict on a proof that was charged.
-    fn settle(
+    fn decide_charged(
         &mut self,
         scene: Scene<'_>,
         attempt: &Attempt,

@@ -183,7 +183,7 @@ pub struct Shard {
 
 impl Shard {
     /// A shard over a recovered store. Logs that the image does not know are kept and reported by
-    /// [`Self::strays`]; only those of topics known to be deleted are removed.
+    /// [`Self::orphans`]; only those of topics known to be deleted are removed.
     ///
     /// # Panics
     /// If the configuration names a shard that does not exist.
@@ -233,7 +233,7 @@ impl Shard {
         };
         shard.reconcile(now);
         shard.begin_weighing(now);
-        shard.settle(now);
+        shard.finish_input(now);
         shard
     }
 
@@ -253,7 +253,7 @@ impl Shard {
                 self.retries.begin_round();
             }
         }
-        self.settle(now);
+        self.finish_input(now);
         Ok(())
     }
 
@@ -290,8 +290,8 @@ impl Shard {
     /// Logs in the store that belong to no partition this shard leads and are not known to be deleted.
     /// They are not served and not touched.
     #[must_use]
-    pub fn strays(&self) -> Vec<TopicPartition> {
-        self.directory.strays().collect()
+    pub fn orphans(&self) -> Vec<TopicPartition> {
+        self.directory.orphans().collect()
     }
 
     /// Registers the metrics of this shard and its components with those of its core.
@@ -388,7 +388,7 @@ impl Shard {
     }
 
     /// Processes all effects of an input, then does a bounded amount of deferred work.
-    fn settle(&mut self, now: Now) {
+    fn finish_input(&mut self, now: Now) {
         self.react(now);
         if self.has_left_over() {
             self.retry_parked(now);

@@ -70,8 +70,8 @@ fn live<G: Guest>(mut host: Host<G>, mut data: &[u8]) {
     host.begin_load(PARTITION);
     while let Some((&flags, rest)) = data.split_first() {
         data = rest;
-        let key = take(&mut data);
-        let value = take(&mut data);
+        let key = take_field(&mut data);
+        let value = take_field(&mut data);
         let record = Replayed {
             key,
             value: (flags & 1 == 0).then_some(value),
@@ -93,7 +93,7 @@ fn live<G: Guest>(mut host: Host<G>, mut data: &[u8]) {
 }
 
 /// The next length-prefixed bytes, or the rest of the input if it is shorter.
-pub(crate) fn take<'a>(data: &mut &'a [u8]) -> &'a [u8] {
+pub(crate) fn take_field<'a>(data: &mut &'a [u8]) -> &'a [u8] {
     let Some((len, rest)) = data.split_first_chunk::<2>() else {
         return std::mem::take(data);
     };

@@ -20,7 +20,7 @@ use bytes::Bytes;
 use model::ids::{ConnectionId, Generation, PartitionId, ShardId};
 use model::time::{Instant, Now, Timestamp};
 
-use crate::coordinator_log::{Catalog, PARTITION, take};
+use crate::coordinator_log::{Catalog, PARTITION, take_field};
 
 const GROUP: &str = "group";
 /// Steps of one input. Each may read the whole log again.
@@ -63,7 +63,7 @@ pub fn run(mut data: &[u8]) {
             break;
         };
         data = rest;
-        run.step(head, take(&mut data));
+        run.step(head, take_field(&mut data));
         run.drain();
     }
     run.reload();

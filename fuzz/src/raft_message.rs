@@ -30,7 +30,7 @@ pub fn run(data: &[u8]) {
             drop(host.step(body));
         }
         host.tick();
-        settle(&mut host);
+        finish_ready(&mut host);
     }
 }
 
@@ -66,7 +66,7 @@ fn fresh_node() -> RaftHost {
 }
 
 /// Pretends that every planned write became durable and every entry was applied.
-fn settle(host: &mut RaftHost) {
+fn finish_ready(host: &mut RaftHost) {
     while let Some(ready) = host.poll_ready() {
         let installed = ready.install.as_ref().map(|snapshot| snapshot.index);
         let last = ready

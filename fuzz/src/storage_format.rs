@@ -18,7 +18,7 @@ use storage::format::snapshot::Snapshot;
 use storage::format::superblock::Superblock;
 use storage::format::{FormatError, Uid, layout};
 
-/// The first byte chooses how the rest is presented: as it is, sealed, framed, in an envelope, or as a name.
+/// The first byte chooses how the rest is presented: as it is, checksummed, framed, in an envelope, or as a name.
 ///
 /// # Panics
 /// If an invariant of `storage::format` is violated.
@@ -28,8 +28,8 @@ pub fn run(data: &[u8]) {
     };
     match choice % 8 {
         0 => everything(input),
-        1 => everything(&sealed(input, 4_096)),
-        2 => everything(&sealed(input, 128)),
+        1 => everything(&checksummed(input, 4_096)),
+        2 => everything(&checksummed(input, 128)),
         3 => framed(FrameKind::Journal, input),
         4 => framed(FrameKind::Manifest, input),
         5 => everything(&enveloped(*b"RMQINDEX", input)),
@@ -138,7 +138,7 @@ const fn other(kind: FrameKind) -> FrameKind {
 }
 
 /// The input at a fixed length with its checksum in the last four bytes.
-fn sealed(input: &[u8], len: usize) -> Vec<u8> {
+fn checksummed(input: &[u8], len: usize) -> Vec<u8> {
     let mut bytes = input.to_vec();
     bytes.resize(bytes.len().max(len), 0);
     let crc = crc32c::crc32c(&bytes[..len - 4]);

@@ -89,7 +89,7 @@ pub(crate) async fn keep(desk: Rc<Desk>) {
         either(ticks.tick(), desk.alerts.changed.notified()).await;
         let second = desk.second();
         let news = desk.alerts.judge(&desk, second);
-        deliver::tell(&desk, news, second).await;
+        deliver::notify_sinks(&desk, news, second).await;
     }
 }
 

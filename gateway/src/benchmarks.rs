@@ -193,7 +193,7 @@ pub(crate) struct Benchmarks {
 }
 
 impl Benchmarks {
-    fn find(&self, name: &str) -> Result<Rc<Run>, Problem> {
+    fn find_run(&self, name: &str) -> Result<Rc<Run>, Problem> {
         let all = self.all.borrow();
         let found = all.iter().find(|run| run.number.to_string() == name);
         let none = || Problem::new(NO_SUCH_BENCHMARK, format!("there is no benchmark {name}"));
@@ -362,7 +362,7 @@ async fn remove_topic(desk: &Rc<Desk>) {
 /// # Errors
 /// There is no such benchmark.
 pub(crate) async fn stop(ask: Ask) -> Result<Answer, Problem> {
-    let run = ask.desk.benchmarks.find(ask.name(0))?;
+    let run = ask.desk.benchmarks.find_run(ask.name(0))?;
     if run.state.get() == State::Running {
         run.state.set(State::Stopped);
         run.end();
@@ -376,7 +376,7 @@ pub(crate) async fn stop(ask: Ask) -> Result<Answer, Problem> {
 /// # Errors
 /// There is no such benchmark, or the format is unsupported.
 pub(crate) fn read(ask: &Ask) -> Result<Answer, Problem> {
-    let run = ask.desk.benchmarks.find(ask.name(0))?;
+    let run = ask.desk.benchmarks.find_run(ask.name(0))?;
     let price = match ask.query.get("price").map(str::parse::<f64>) {
         None => None,
         Some(Ok(price)) if price.is_finite() && price >= 0.0 => Some(price),

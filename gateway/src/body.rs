@@ -230,7 +230,7 @@ impl Lines {
                 Problem::new(BAD_BODY, detail)
             })?,
         };
-        self.take(frame)
+        self.take_frame(frame)
     }
 
     /// Takes the available data without waiting; `false` if there is none.
@@ -238,11 +238,14 @@ impl Lines {
         let frame = std::future::poll_fn(|context| Pin::new(&mut self.body).poll_frame(context));
         match frame.now_or_never() {
             None => Ok(false),
-            Some(frame) => self.take(frame).map(|()| true),
+            Some(frame) => self.take_frame(frame).map(|()| true),
         }
     }
 
-    fn take(&mut self, frame: Option<Result<Frame<Bytes>, hyper::Error>>) -> Result<(), Problem> {
+    fn take_frame(
+        &mut self,
+        frame: Option<Result<Frame<Bytes>, hyper::Error>>,
+    ) -> Result<(), Problem> {
         match frame {
             None => self.is_over = true,
             Some(Ok(frame)) => {

@@ -169,7 +169,7 @@ impl Changes {
         waiting.count() < CHANGES_MAX
     }
 
-    fn find(&self, number: u64, visitor: &Visitor) -> Result<Change, Problem> {
+    fn find_change(&self, number: u64, visitor: &Visitor) -> Result<Change, Problem> {
         let all = self.all.borrow();
         let found = all
             .iter()
@@ -208,7 +208,7 @@ pub(crate) async fn undo(ask: Ask) -> Result<Answer, Problem> {
         Problem::new(BAD_PARAMETER, detail)
     })?;
     let changes = &ask.desk.changes;
-    let change = changes.find(number, &ask.visitor)?;
+    let change = changes.find_change(number, &ask.visitor)?;
     let refuse = |why: &str| Problem::new(NO_UNDO, format!("change {number} {why}"));
     if change.state == State::Undone {
         return Err(refuse("was taken back already"));
@@ -242,6 +242,6 @@ pub(crate) async fn undo(ask: Ask) -> Result<Answer, Problem> {
     );
     tracing::info!(change = number, "taken back over HTTP: {}", change.what);
     changes
-        .find(number, &ask.visitor)
+        .find_change(number, &ask.visitor)
         .map(|change| Answer::json(&change.json()))
 }

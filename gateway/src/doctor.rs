@@ -59,7 +59,7 @@ pub(crate) async fn bundle(ask: Ask) -> Result<Answer, Problem> {
     let desk = &ask.desk;
     let findings: Vec<Value> = findings(desk).await?.iter().map(show).collect();
     let checks = health::ready(&desk.state, &desk.limits);
-    process::look(&desk.process, desk.state.phase(), &*desk.operator);
+    process::update_meters(&desk.process, desk.state.phase(), &*desk.operator);
     let families = metrics::gather(desk.meters(), &desk.process);
     let metrics = metrics::write(
         (&families, &[]),

@@ -75,7 +75,7 @@ impl<'a> Names<'a> {
         Self { desk, known }
     }
 
-    fn find(&mut self, name: &str) -> Option<&TopicView> {
+    fn find_topic(&mut self, name: &str) -> Option<&TopicView> {
         if !self.known.contains_key(name) {
             let found = self.desk.topic(name);
             self.known.insert(name.to_owned(), found);
@@ -107,7 +107,7 @@ impl<'a> Names<'a> {
             if of_topic.0 != commit.0 {
                 lag.end_topic(std::mem::replace(&mut of_topic, (commit.0.clone(), 0)));
                 lag.topics += 1;
-                id = self.find(&commit.0).map(|topic| topic.id);
+                id = self.find_topic(&commit.0).map(|topic| topic.id);
             }
             let place = id.and_then(|id| Self::place(tables, id, commit));
             let Some((place, records)) = place else {
@@ -306,7 +306,7 @@ pub(crate) async fn describe(ask: Ask) -> Result<Answer, Problem> {
     let places: Vec<Place> = lag.places.iter().map(|(place, _)| *place).collect();
     let behind = lag::measure(&ask.desk, &places).await;
     let partitions = group.commits.iter().map(|commit| {
-        let id = names.find(&commit.0).map(|topic| topic.id);
+        let id = names.find_topic(&commit.0).map(|topic| topic.id);
         let place = id.and_then(|id| Names::place(&tables, id, commit));
         let (topic, at, offset) = commit;
         let row = id.and_then(|topic| tables.partition(topic, *at));

@@ -199,7 +199,8 @@ async fn carry_out(visitor: Rc<Visitor>, mut calls: mpsc::Receiver<Call>) {
             let talk = Talk::open(&visitor, answers);
             let left = Rc::downgrade(&talk);
             let revoked = visitor.revoked(|| visitor.check());
-            if let Either::First(problem) = either(revoked, hear(talk, questions)).await {
+            if let Either::First(problem) = either(revoked, handle_requests(talk, questions)).await
+            {
                 left.upgrade().inspect(|talk| talk.end());
                 end.send(status(&problem)).await.ok();
             }
@@ -207,10 +208,10 @@ async fn carry_out(visitor: Rc<Visitor>, mut calls: mpsc::Receiver<Call>) {
     }
 }
 
-async fn hear(talk: Rc<Talk>, mut questions: mpsc::Receiver<String>) {
+async fn handle_requests(talk: Rc<Talk>, mut questions: mpsc::Receiver<String>) {
     while let Some(question) = questions.recv().await {
         let turn = talk.turn().await;
-        Rc::clone(&talk).hear(&question, turn);
+        Rc::clone(&talk).handle_request(&question, turn);
     }
     // A client that has finished sending may still wait for answers. Its running tasks keep the
     // conversation alive.

@@ -64,7 +64,7 @@ pub(crate) const PROBES: [(&str, Probe); 3] = [
 ];
 
 /// The checks behind a path.
-pub(crate) fn find(path: &str) -> Option<Probe> {
+pub(crate) fn find_probe(path: &str) -> Option<Probe> {
     PROBES
         .iter()
         .find(|(own, _)| *own == path)

@@ -23,7 +23,7 @@ pub(crate) fn note_start(meters: &ProcessMeters) {
 }
 
 /// Updates the changing values.
-pub(crate) fn look(meters: &ProcessMeters, phase: Phase, operator: &dyn Operator) {
+pub(crate) fn update_meters(meters: &ProcessMeters, phase: Phase, operator: &dyn Operator) {
     let cpu = rustix::time::clock_gettime(ClockId::ProcessCPUTime);
     let cpu = cpu.tv_sec.unsigned_abs() * 1_000_000_000 + cpu.tv_nsec.unsigned_abs();
     meters.cpu.add(cpu.saturating_sub(meters.cpu.get()));

@@ -117,7 +117,7 @@ async fn admit(
 /// Health, if the request asks for it.
 async fn probe(peer: &Peer, request: &Request<Incoming>) -> Result<Option<Answer>, Problem> {
     let (method, path) = (request.method(), request.uri().path());
-    let Some(checks) = health::find(path) else {
+    let Some(checks) = health::find_probe(path) else {
         return Ok(None);
     };
     if !matches!(*method, Method::GET | Method::HEAD) {
@@ -252,7 +252,7 @@ pub(crate) async fn ask_inside(
     to: (&Method, &str),
     body: String,
 ) -> Result<Answer, Problem> {
-    if let Some(checks) = health::find(to.1) {
+    if let Some(checks) = health::find_probe(to.1) {
         return Ok(health::shown(
             &checks(&visitor.desk),
             Some(visitor),
@@ -327,7 +327,7 @@ fn names_in(pattern: &str, path: &str) -> Option<Vec<String>> {
 
 /// The methods that a path allows, for a 405 response.
 fn methods(path: &str) -> String {
-    if health::find(path).is_some() {
+    if health::find_probe(path).is_some() {
         return "GET, HEAD".to_owned();
     }
     let here = ROUTES
@@ -366,7 +366,7 @@ fn explain(code: &str) -> Result<Answer, Problem> {
 /// The cells of the cores, and the surveyed metrics if the cores answer.
 async fn scrape(ask: Ask) -> Result<Answer, Problem> {
     let desk = &ask.desk;
-    process::look(&desk.process, desk.state.phase(), &*desk.operator);
+    process::update_meters(&desk.process, desk.state.phase(), &*desk.operator);
     let families = metrics::gather(desk.meters(), &desk.process);
     // A slow survey serves the next scrape; this one uses the previous survey.
     let tables = timeout(SURVEY_TIME_MAX, desk.tables()).await.ok();

@@ -215,7 +215,7 @@ async fn converse(visitor: &Rc<Visitor>, stream: Stream) {
             Either::First(Either::First((turn, Some(Ok(message))))) => {
                 (heard, is_asked) = (Instant::now(), false);
                 match message {
-                    Message::Text(text) => Rc::clone(&talk).hear(text.as_str(), turn),
+                    Message::Text(text) => Rc::clone(&talk).handle_request(text.as_str(), turn),
                     Message::Close(_) => break,
                     // Answers to pings are made by the library.
                     _ => {}
@@ -275,7 +275,7 @@ impl Talk {
     }
 
     /// Handles a request. Slow ones run concurrently.
-    pub(crate) fn hear(self: Rc<Self>, text: &str, turn: Option<OwnedSemaphorePermit>) {
+    pub(crate) fn handle_request(self: Rc<Self>, text: &str, turn: Option<OwnedSemaphorePermit>) {
         let question: Question = match serde_json::from_str(text) {
             Ok(question) => question,
             Err(error) => {
@@ -298,7 +298,11 @@ impl Talk {
         {
             task.abort();
             let talk = Rc::clone(&self);
-            spawn_local(async move { talk.tell(Some(id), "done", "\"cancelled\"").await.ok() });
+            spawn_local(async move {
+                talk.send_message(Some(id), "done", "\"cancelled\"")
+                    .await
+                    .ok()
+            });
         }
         if question.subscribe.is_none() && question.watch.is_none() {
             spawn_local(async move {
@@ -348,7 +352,7 @@ impl Talk {
     ///
     /// # Errors
     /// Clients left too much untaken.
-    async fn tell(&self, id: Option<u64>, name: &str, data: &str) -> Result<(), Problem> {
+    async fn send_message(&self, id: Option<u64>, name: &str, data: &str) -> Result<(), Problem> {
         let text = untaken::count(&self.desk, said(id, name, data))?;
         // The client may be gone.
         self.answers.send(text).await.ok();
@@ -378,7 +382,10 @@ impl Talk {
             (None, None) => return,
         };
         let told = match answered {
-            Ok(answer) => self.tell(Some(id), "answer", answer.trim_end()).await,
+            Ok(answer) => {
+                self.send_message(Some(id), "answer", answer.trim_end())
+                    .await
+            }
             Err(problem) => Err(problem),
         };
         if let Err(problem) = told {
@@ -422,7 +429,8 @@ impl Talk {
         loop {
             let answer = self.ask((&Method::GET, address), String::new()).await?;
             if answer != before {
-                self.tell(Some(id), "values", answer.trim_end()).await?;
+                self.send_message(Some(id), "values", answer.trim_end())
+                    .await?;
                 before = answer;
             }
             tokio::time::sleep(WATCH_PAUSE).await;

@@ -123,14 +123,14 @@ impl Kept {
         {
             return Ok(Rc::clone(tables));
         }
-        let tables = Rc::new(Tables::take(&cores, before.as_deref()).await?);
+        let tables = Rc::new(Tables::survey_cores(&cores, before.as_deref()).await?);
         self.tables.replace(Some(Rc::clone(&tables)));
         Ok(tables)
     }
 }
 
 impl Tables {
-    async fn take(cores: &Cores, before: Option<&Self>) -> Result<Self, Problem> {
+    async fn survey_cores(cores: &Cores, before: Option<&Self>) -> Result<Self, Problem> {
         let mut partitions = BTreeMap::new();
         let mut groups = Ok(BTreeMap::new());
         for shard in (0..cores.shards()).map(ShardId::new) {

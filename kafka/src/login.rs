@@ -159,7 +159,7 @@ impl LoginSession {
     }
 
     /// Takes the frame at the front; `false` if it is not whole yet.
-    fn take(
+    fn take_frame(
         &mut self,
         now: Now,
         received: &mut BytesMut,
@@ -311,7 +311,7 @@ impl LoginSession {
                 Stage::Waiting(turn, now.instant.after(pause), LoginInput::Resume(exchange))
             }
             LoginStep::Challenge { token, exchange } => {
-                self.say(&turn, &token, None)?;
+                self.send_token(&turn, &token, None)?;
                 Stage::Listening {
                     mechanism: turn.mechanism,
                     exchange: Some(exchange),
@@ -330,7 +330,7 @@ impl LoginSession {
                 {
                     return self.refuse_change(turn, out);
                 }
-                self.say(&turn, &token, lifetime)?;
+                self.send_token(&turn, &token, lifetime)?;
                 out.introduce(Arc::clone(&principal));
                 self.admit(now.instant, turn.mechanism, principal, lifetime);
                 Stage::Idle
@@ -404,7 +404,7 @@ impl LoginSession {
         Err(closed(text))
     }
 
-    fn say(
+    fn send_token(
         &mut self,
         turn: &Turn,
         token: &Secret,
@@ -415,7 +415,7 @@ impl LoginSession {
             let mut frame = BytesMut::with_capacity(PREFIX_BYTES + token.len());
             frame.put_i32(i32::try_from(token.len()).unwrap_or(i32::MAX));
             frame.put_slice(token);
-            self.inner.say(frame.freeze());
+            self.inner.send_frame(frame.freeze());
             return Ok(());
         };
         let told = lifetime.filter(|_| header.version >= FIRST_WITH_LIFETIME);
@@ -437,7 +437,7 @@ impl LoginSession {
         };
         let frame = codec::encode(own, body, header.version);
         self.inner
-            .say(frame.map_err(|error| closed(&error.to_string()))?);
+            .send_frame(frame.map_err(|error| closed(&error.to_string()))?);
         Ok(())
     }
 
@@ -499,7 +499,7 @@ impl Session for LoginSession {
             if self.inner.is_full() {
                 break;
             }
-            match self.take(now, received, out) {
+            match self.take_frame(now, received, out) {
                 Ok(true) => {}
                 Ok(false) => break,
                 Err(error) => return self.inner.end(error),

@@ -90,7 +90,7 @@ impl KafkaSession {
     }
 
     /// Sends a frame of the login after the answers to earlier requests.
-    pub(crate) fn say(&mut self, frame: Bytes) {
+    pub(crate) fn send_frame(&mut self, frame: Bytes) {
         if self.reading == Reading::Open {
             self.slots.push(Slot::Ready(Response::One(frame)));
         }
@@ -152,7 +152,7 @@ impl KafkaSession {
             Step::Done(mut response) => {
                 let answered = (&exchange, &mut response);
                 let tab = &mut self.kept.tab;
-                tab.settle(&self.context, now.instant, answered);
+                tab.charge_response(&self.context, now.instant, answered);
                 Slot::Ready(response)
             }
             Step::Wait(work) => Slot::Working(Pending {
@@ -263,7 +263,7 @@ impl KafkaSession {
         let (api, arrived) = (pending.exchange.api, pending.arrived);
         let answered = (&pending.exchange, &mut response);
         let tab = &mut self.kept.tab;
-        tab.settle(&self.context, now.instant, answered);
+        tab.charge_response(&self.context, now.instant, answered);
         let is_closing = matches!(response, Response::Close(_));
         self.slots.answer(seq, response);
         self.count(api, arrived, now);

@@ -94,7 +94,7 @@ impl Tab {
 
     /// Charges a finished response and writes its throttle time.
     #[inline]
-    pub(crate) fn settle(
+    pub(crate) fn charge_response(
         &mut self,
         context: &ConnectionContext,
         now: Instant,

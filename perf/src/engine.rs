@@ -53,18 +53,18 @@ pub struct Positions {
 }
 
 /// A hook that the calling thread runs at the start and end of the window.
-pub trait Witness {
+pub trait Observer {
     /// The window begins.
     fn window_begins(&mut self);
     /// The window ends.
     fn window_ends(&mut self);
 }
 
-/// A witness that does nothing.
+/// An observer that does nothing.
 #[derive(Debug, Default)]
-pub struct NoWitness;
+pub struct NoObserver;
 
-impl Witness for NoWitness {
+impl Observer for NoObserver {
     fn window_begins(&mut self) {}
     fn window_ends(&mut self) {}
 }
@@ -86,7 +86,7 @@ pub fn run(
     load: &Load,
     leaders: &Leaders,
     consumed: &Positions,
-    witness: &mut dyn Witness,
+    observer: &mut dyn Observer,
 ) -> Result<Outcome, BenchError> {
     load.check()?;
     let clock = Clock::start();
@@ -104,7 +104,7 @@ pub fn run(
             (clock, Arc::clone(&shared)),
         )?);
     }
-    let window = watch(load, clock, &shared, witness, &threads);
+    let window = watch(load, clock, &shared, observer, &threads);
     let mut measured = Measured::default();
     let mut finished_at = 0;
     let mut failure = None;
@@ -162,12 +162,12 @@ fn run_thread(cpu: Option<usize>, load: &Load, part: Part, run: (Clock, &Shared)
     Worker::open(load, part, run)?.run()
 }
 
-/// Waits through the run and calls the witness at the edges of the window.
+/// Waits through the run and calls the observer at the edges of the window.
 fn watch(
     load: &Load,
     clock: Clock,
     shared: &Shared,
-    witness: &mut dyn Witness,
+    observer: &mut dyn Observer,
     threads: &[JoinHandle<Ended>],
 ) -> Window {
     while shared.opening.load(Ordering::Acquire) > 0 && !shared.failed.load(Ordering::Acquire) {
@@ -177,12 +177,12 @@ fn watch(
     shared.start.store(start, Ordering::Release);
     let window = window_of(load, start);
     clock.sleep_until(window.start);
-    witness.window_begins();
+    observer.window_begins();
     // Consumers may be done before the window is.
     while clock.now() < window.end && !threads.iter().all(JoinHandle::is_finished) {
         clock.sleep_until((clock.now() + 10_000_000).min(window.end));
     }
-    witness.window_ends();
+    observer.window_ends();
     window
 }
 

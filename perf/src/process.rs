@@ -16,7 +16,7 @@ use std::process::Command;
 use rustix::thread::{CpuSet, sched_setaffinity};
 use serde::{Deserialize, Serialize};
 
-use crate::engine::Witness;
+use crate::engine::Observer;
 use crate::error::BenchError;
 use crate::schedule::float;
 
@@ -238,7 +238,7 @@ impl Accounting {
     }
 }
 
-impl Witness for Accounting {
+impl Observer for Accounting {
     fn window_begins(&mut self) {
         self.before = self.snapshot();
     }

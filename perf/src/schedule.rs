@@ -70,7 +70,7 @@ impl Arrivals {
     }
 
     /// Takes the next intended send time.
-    pub fn take(&mut self) -> Nanos {
+    pub fn take_due(&mut self) -> Nanos {
         let at = self.peek();
         self.next += self.step();
         at

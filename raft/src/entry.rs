@@ -43,7 +43,7 @@ impl Entry {
         out.bytes(&self.data);
     }
 
-    pub(crate) fn take(from: &mut Reader<'_>) -> Result<Self, DecodeError> {
+    pub(crate) fn decode(from: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let index = bounded(from.u64()?, 1, INDEX_MAX, "entry index")?;
         let term = bounded(from.u64()?, 1, TERM_MAX, "entry term")?;
         let data = Bytes::copy_from_slice(from.bytes(ENTRY_BYTES_MAX)?);
@@ -90,7 +90,7 @@ pub(crate) fn bounded(
 pub(crate) fn take_entries(from: &mut Reader<'_>, count: usize) -> Result<Vec<Entry>, DecodeError> {
     let mut entries: Vec<Entry> = Vec::with_capacity(count.min(1_024));
     for _ in 0..count {
-        let entry = Entry::take(from)?;
+        let entry = Entry::decode(from)?;
         if let Some(last) = entries.last()
             && (entry.index != last.index + 1 || entry.term < last.term)
         {

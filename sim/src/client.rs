@@ -142,7 +142,7 @@ impl Producer {
         self.finding.as_deref()
     }
 
-    fn find(&mut self, what: String) {
+    fn record_finding(&mut self, what: String) {
         self.finding.get_or_insert(what);
     }
 
@@ -210,12 +210,12 @@ impl Producer {
                     .and_then(|topic| topic.partition_responses.first());
                 let outcome =
                     partition.map(|partition| (partition.error_code, partition.base_offset));
-                self.settle(correlation, outcome.unwrap_or((-1, -1)));
+                self.handle_answer(correlation, outcome.unwrap_or((-1, -1)));
             }
         }
     }
 
-    fn settle(&mut self, correlation: i32, (error, base): (i16, i64)) {
+    fn handle_answer(&mut self, correlation: i32, (error, base): (i16, i64)) {
         let Some(at) = self
             .queue
             .iter()
@@ -232,7 +232,7 @@ impl Producer {
                 for (offset, value) in (base..).zip(batch.values) {
                     let place = (batch.partition, offset);
                     if self.acknowledged.insert(place, value).is_some() {
-                        self.find(format!("two records acknowledged at {place:?}"));
+                        self.record_finding(format!("two records acknowledged at {place:?}"));
                     }
                 }
             }
@@ -244,12 +244,12 @@ impl Producer {
                 }
                 self.retries += 1;
                 if self.retries > RETRIES_MAX {
-                    self.find(format!(
+                    self.record_finding(format!(
                         "refused with error {error}, however often it is tried"
                     ));
                 }
             }
-            fatal => self.find(format!("refused with error {fatal}")),
+            fatal => self.record_finding(format!("refused with error {fatal}")),
         }
     }
 
@@ -439,7 +439,7 @@ impl Reader {
                 .first()
                 .and_then(|topic| topic.partitions.first());
             if let Some(partition) = partition.filter(|partition| partition.error_code == 0) {
-                self.take(partition);
+                self.read_batches(partition);
             } else {
                 let code = partition.map_or(answer.error_code, |partition| partition.error_code);
                 if !matches!(code, 3 | 5 | 6) {
@@ -455,7 +455,7 @@ impl Reader {
         }
     }
 
-    fn take(&mut self, partition: &PartitionData) {
+    fn read_batches(&mut self, partition: &PartitionData) {
         assert!(partition.records.is_some(), "records are never null");
         let bytes = partition.records.clone().unwrap_or_default();
         let mut aborted = partition.aborted_transactions.clone().unwrap_or_default();

@@ -157,7 +157,7 @@ impl Committer {
                     let entry = topic.and_then(|topic| topic.partitions.first());
                     let code = entry.map_or(-1, |entry| entry.error_code);
                     self.asked = Asked::Nothing;
-                    self.settle(partition, offset, code);
+                    self.handle_answer(partition, offset, code);
                 }
             }
             Asked::Fetch => {
@@ -179,7 +179,7 @@ impl Committer {
         connection
     }
 
-    fn settle(&mut self, partition: i32, offset: i64, code: i16) {
+    fn handle_answer(&mut self, partition: i32, offset: i64, code: i16) {
         match code {
             0 => {
                 if let Some(known) = self.known.get_mut(&partition) {
@@ -187,7 +187,7 @@ impl Committer {
                 }
             }
             3 | 14 | 15 | 16 => {}
-            other => self.find(format!("commit refused with error {other}")),
+            other => self.record_finding(format!("commit refused with error {other}")),
         }
     }
 
@@ -195,11 +195,11 @@ impl Committer {
         match code {
             0 => {}
             14..=16 => return,
-            other => return self.find(format!("offsets refused with error {other}")),
+            other => return self.record_finding(format!("offsets refused with error {other}")),
         }
         self.is_done = true;
         if fetched.len() != usize::try_from(self.partitions).unwrap_or(0) {
-            self.find(format!("offsets of {} partitions", fetched.len()));
+            self.record_finding(format!("offsets of {} partitions", fetched.len()));
         }
         for &Fetched {
             partition,
@@ -211,7 +211,7 @@ impl Committer {
             // Nothing committed reads as -1.
             let lies_between = known.acknowledged <= offset.max(0) && offset <= known.tried;
             if error != 0 || !lies_between {
-                self.find(format!(
+                self.record_finding(format!(
                     "{}: partition {partition} is committed at {offset} (error {error}), not within {known:?}",
                     self.group
                 ));
@@ -219,7 +219,7 @@ impl Committer {
         }
     }
 
-    fn find(&mut self, what: String) {
+    fn record_finding(&mut self, what: String) {
         self.finding.get_or_insert(what);
     }
 }

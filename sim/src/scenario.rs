@@ -152,7 +152,7 @@ impl Scenario {
             }
             world.crash().map_err(|what| self.failed(&what))?;
         }
-        self.settle(&mut world, &mut clients)?;
+        self.run_until_idle(&mut world, &mut clients)?;
         self.judge(&mut world, partitions, &clients.producers)?;
         self.judge_commits(&mut world, &mut clients.committers)?;
         self.judge_transactions(&mut world, partitions, &mut clients.transactors)?;
@@ -173,7 +173,7 @@ impl Scenario {
         })
     }
 
-    fn settle(&self, world: &mut World, clients: &mut Clients) -> Result<(), String> {
+    fn run_until_idle(&self, world: &mut World, clients: &mut Clients) -> Result<(), String> {
         let limit = world.now().instant.after(STUCK_AFTER);
         while !clients.are_idle() {
             clients.work(world, Writes::Nothing);

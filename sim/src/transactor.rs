@@ -145,7 +145,7 @@ impl Transactor {
                 return;
             };
             self.is_asking = false;
-            self.settle(code);
+            self.handle_answer(code);
         }
         if self.step == Step::Rest && writes == Writes::More {
             self.plan(world);
@@ -358,7 +358,7 @@ impl Transactor {
         self.sequences.clear();
     }
 
-    fn settle(&mut self, code: i16) {
+    fn handle_answer(&mut self, code: i16) {
         match code {
             0 => {
                 self.retries = 0;
@@ -368,12 +368,12 @@ impl Transactor {
             3 | 5 | 6 | 7 | 14 | 15 | 16 | 19 | 51 | 88 => {
                 self.retries += 1;
                 if self.retries > RETRIES_MAX {
-                    self.find(format!(
+                    self.record_finding(format!(
                         "refused with error {code}, however often it is tried"
                     ));
                 }
             }
-            fatal => self.find(format!("refused with error {fatal}")),
+            fatal => self.record_finding(format!("refused with error {fatal}")),
         }
     }
 
@@ -411,7 +411,7 @@ impl Transactor {
         }
     }
 
-    fn find(&mut self, what: String) {
+    fn record_finding(&mut self, what: String) {
         let what = format!("{} at {:?}: {what}", self.name, self.step);
         self.finding.get_or_insert(what);
     }

@@ -21,7 +21,7 @@ pub(super) struct Supervisor {
 
 impl Supervisor {
     /// Finds the supervisor from the environment.
-    pub(super) fn find() -> Self {
+    pub(super) fn from_environment() -> Self {
         let Some(name) = std::env::var_os("NOTIFY_SOCKET") else {
             return Self::default();
         };
@@ -44,20 +44,20 @@ impl Supervisor {
 
     /// Every core serves.
     pub(super) fn ready(&self) {
-        self.say("READY=1");
+        self.send_message("READY=1");
     }
 
     /// An orderly stop begins.
     pub(super) fn stopping(&self) {
-        self.say("STOPPING=1");
+        self.send_message("STOPPING=1");
     }
 
     /// Feeds the watchdog.
     pub(super) fn feed(&self) {
-        self.say("WATCHDOG=1");
+        self.send_message("WATCHDOG=1");
     }
 
-    fn say(&self, message: &str) {
+    fn send_message(&self, message: &str) {
         let Some((socket, to)) = &self.socket else {
             return;
         };

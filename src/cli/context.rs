@@ -171,7 +171,7 @@ impl File {
         Ok(fs::rename(next, path)?)
     }
 
-    fn find(&self, name: &str) -> Result<&Context, Failure> {
+    fn find_context(&self, name: &str) -> Result<&Context, Failure> {
         self.contexts.get(name).ok_or_else(|| {
             let known: Vec<&str> = self.contexts.keys().map(String::as_str).collect();
             let fix = match known.is_empty() {
@@ -214,7 +214,7 @@ impl Chosen {
             });
         }
         Ok(Self {
-            context: file.find(name)?.clone(),
+            context: file.find_context(name)?.clone(),
             name: Some(name.to_owned()),
         })
     }
@@ -309,11 +309,11 @@ pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
                 "-" => file.previous.clone(),
                 name => name.to_owned(),
             };
-            file.find(&name)?;
+            file.find_context(&name)?;
             file.previous = std::mem::replace(&mut file.current, name);
         }
         Verb::Rm { name } => {
-            file.find(name)?;
+            file.find_context(name)?;
             file.contexts.remove(name);
             for own in [&mut file.current, &mut file.previous] {
                 if own == name {

@@ -67,12 +67,16 @@ pub(crate) fn run(args: &Explore) -> Result<(), Failure> {
             .why(error.to_string())
             .fix("rapidmq topic list and rapidmq consume print the same as text")
     })?;
-    let ended = look(&mut terminal, &http, &mut view);
+    let ended = run_screens(&mut terminal, &http, &mut view);
     ratatui::restore();
     ended
 }
 
-fn look(terminal: &mut DefaultTerminal, http: &Http, view: &mut View) -> Result<(), Failure> {
+fn run_screens(
+    terminal: &mut DefaultTerminal,
+    http: &Http,
+    view: &mut View,
+) -> Result<(), Failure> {
     loop {
         terminal.draw(|frame| view.draw(frame))?;
         if !event::poll(Duration::from_secs(1))? {

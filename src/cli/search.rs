@@ -63,7 +63,7 @@ pub(crate) fn run(args: &Search) -> Result<(), Failure> {
             show(record, args.asked.output)?;
         }
         if event == "end" || logging::is_on_terminal() {
-            tell(&answer, event);
+            print_progress(&answer, event);
         }
         Ok(true)
     })
@@ -87,7 +87,7 @@ fn show(record: &Value, format: Format) -> Result<(), Failure> {
     ))
 }
 
-fn tell(answer: &Value, event: &str) {
+fn print_progress(answer: &Value, event: &str) {
     let how = match answer["ended"].as_str() {
         Some("limit") => ", stopped there: there may be more",
         Some("time") => ", stopped for taking too long",

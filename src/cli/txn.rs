@@ -107,7 +107,7 @@ struct Open {
 
 fn list(args: &List) -> Result<(), Failure> {
     let mut cluster = args.remote.open()?;
-    let (known, hanging) = look(&mut cluster)?;
+    let (known, hanging) = find_transactions(&mut cluster)?;
     let mut rows: Vec<Vec<Value>> = hanging
         .iter()
         .map(|open| {
@@ -229,7 +229,7 @@ fn abort_hanging(args: &Abort, name: &str) -> Result<(), Failure> {
     args.remote
         .confirm("aborts what hangs in a partition", (name, args.yes))?;
     let mut cluster = args.remote.open()?;
-    let (_, mut hanging) = look(&mut cluster)?;
+    let (_, mut hanging) = find_transactions(&mut cluster)?;
     hanging.retain(|open| format!("{}/{}", open.topic, open.partition) == name);
     if hanging.is_empty() {
         let what = format!("no transaction hangs in `{name}`");
@@ -299,7 +299,7 @@ fn described(cluster: &mut Cluster, id: &str) -> Result<TransactionState, Failur
 /// Every transactional id, and the hanging transactions: open in a partition but unknown to any
 /// coordinator. Partitions are queried before and after, to exclude transactions that began or
 /// ended meanwhile.
-fn look(cluster: &mut Cluster) -> Result<(Vec<TransactionState>, Vec<Open>), Failure> {
+fn find_transactions(cluster: &mut Cluster) -> Result<(Vec<TransactionState>, Vec<Open>), Failure> {
     let before = opened(cluster)?;
     let known = known(cluster)?;
     let mut hanging = unknown(before, &known);

@@ -33,7 +33,7 @@ impl Default for Recorder {
 
 impl Recorder {
     /// The events since the last call, oldest first.
-    pub(super) fn take(&self) -> Vec<Event> {
+    pub(super) fn take_events(&self) -> Vec<Event> {
         self.waiting.try_iter().take(EVENTS_MAX).collect()
     }
 

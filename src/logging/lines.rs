@@ -68,7 +68,7 @@ impl Lines {
     }
 
     /// Queues a line with its newline, or counts it as lost if the queue is full.
-    pub(super) fn take(&self, line: &[u8]) {
+    pub(super) fn push_line(&self, line: &[u8]) {
         let cost = line.len() + LINE_BYTES;
         let before = self.counts.waiting.fetch_add(cost, Ordering::Relaxed);
         let is_taken = before + cost <= WAITING_BYTES_MAX

@@ -133,7 +133,7 @@ def test_damaged_directories_serve_no_wrong_byte_and_name_what_is_lost(tmp_path)
     rng = random.Random(7)
     with Broker(tmp_path / "clean", flags=FLAGS) as broker:
         values = write_history(broker, rng)
-        # The seal that tells rot from a torn tail follows the last write within milliseconds; the design says openly that
+        # The mark group that tells corruption from a torn tail follows the last write within milliseconds; the design says openly that
         # damage to exactly the last group of a broker killed before that reads as torn.
         time.sleep(0.2)
         broker.kill()

@@ -12,7 +12,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from batches import batch, bombs, produce, produce_body, record
 from broker import wait_until
 from wire import Wire, text
-from witness import Witness
+from bystander import Bystander
 
 SEED = 20261121
 API_VERSIONS, METADATA, PRODUCE, FETCH, LIST_OFFSETS = 18, 3, 0, 1, 2
@@ -55,7 +55,7 @@ def closes(sock, seconds=20):
 
 def test_garbage_of_every_kind_ends_only_its_own_connection(hostile_broker):
     rng = random.Random(SEED)
-    with Witness(hostile_broker, "garbage"):
+    with Bystander(hostile_broker, "garbage"):
         for number in range(1500):
             kind = number % 6
             noise = rng.randbytes(rng.randrange(1, 300))
@@ -126,7 +126,7 @@ def test_bombs_in_every_codec_take_no_memory(hostile_broker, validate):
     hostile_broker.flags += ["--set", f"produce.validate-compressed={validate}"]
     hostile_broker.start()
     create(hostile_broker, "bombs")
-    with Witness(hostile_broker, "bombs"):
+    with Bystander(hostile_broker, "bombs"):
         for name, (codec, payload) in bombs(300 << 20).items():
             data = batch(payload, 1, codec)
             for _ in range(3):
@@ -140,7 +140,7 @@ def test_bombs_in_every_codec_take_no_memory(hostile_broker, validate):
 
 
 def test_ten_thousand_silent_connections_cost_little(hostile_broker):
-    with Witness(hostile_broker, "silence"):
+    with Bystander(hostile_broker, "silence"):
         before = hostile_broker.memory()
         silent = [connect(hostile_broker.address) for _ in range(10_000)]
         wait_until("all accepted", lambda: hostile_broker.descriptors() >= 10_000, 60)
@@ -174,7 +174,7 @@ def fetch_body(topic, max_bytes=8 << 20):
 def test_clients_that_never_read_are_cut_off_within_memory(hostile_broker):
     create(hostile_broker, "unread")
     fill(hostile_broker, "unread", 40, 256 << 10)
-    with Witness(hostile_broker, "unread"):
+    with Bystander(hostile_broker, "unread"):
         greedy = []
         for _ in range(100):
             sock = connect(hostile_broker.address)
@@ -191,7 +191,7 @@ def test_clients_that_never_read_are_cut_off_within_memory(hostile_broker):
 
 
 def test_clients_that_send_a_byte_a_second_hold_nobody_up(hostile_broker):
-    with Witness(hostile_broker, "drip"):
+    with Bystander(hostile_broker, "drip"):
         frame = struct.pack(">ihhih", 10, API_VERSIONS, 0, 7, -1)
         slow = [connect(hostile_broker.address) for _ in range(500)]
         for byte in frame:
@@ -204,7 +204,7 @@ def test_clients_that_send_a_byte_a_second_hold_nobody_up(hostile_broker):
 
 
 def test_a_thousand_connections_a_second_come_and_go(hostile_broker):
-    with Witness(hostile_broker, "churn"):
+    with Bystander(hostile_broker, "churn"):
         started, count = time.monotonic(), 0
         while count < 8_000:
             with connect(hostile_broker.address) as sock:
@@ -219,7 +219,7 @@ def test_a_thousand_connections_a_second_come_and_go(hostile_broker):
 
 def test_ten_thousand_topics_are_created_and_deleted(hostile_broker):
     admin = AdminClient({"bootstrap.servers": hostile_broker.address, "log_level": 0})
-    with Witness(hostile_broker, "topics"):
+    with Bystander(hostile_broker, "topics"):
         for start in range(0, 10_000, 500):
             names = [f"many-{number}" for number in range(start, start + 500)]
             for future in admin.create_topics([NewTopic(name, 1, 1) for name in names], request_timeout=60).values():
@@ -238,7 +238,7 @@ def test_metadata_for_fifty_thousand_names_is_answered_whole(hostile_broker):
     hostile_broker.stop()
     hostile_broker.flags += ["--set", "topic.auto-create=false"]
     hostile_broker.start()
-    with Witness(hostile_broker, "names"):
+    with Bystander(hostile_broker, "names"):
         names = [b"no-such-topic-%06d" % number for number in range(50_000)]
         body = struct.pack(">i", len(names)) + b"".join(text(name) for name in names)
         wire = Wire(hostile_broker.address)
@@ -252,7 +252,7 @@ def test_metadata_for_fifty_thousand_names_is_answered_whole(hostile_broker):
 
 def test_a_reply_that_is_too_big_or_too_often_asked_is_bounded(hostile_broker):
     create(hostile_broker, "pipeline")
-    with Witness(hostile_broker, "pipeline"):
+    with Bystander(hostile_broker, "pipeline"):
         wire = Wire(hostile_broker.address)
         wire.socket.settimeout(60)
         for number in range(5_000):

@@ -73,7 +73,7 @@ impl Rules {
                 return Err(wrong(format!("at most {RULES_MAX} rules are allowed")));
             }
             text = text.trim();
-            rules.push(Rule::take(&mut text).map_err(wrong)?);
+            rules.push(Rule::parse_next(&mut text).map_err(wrong)?);
             text = text.trim();
             if text.is_empty() {
                 return Ok(Self(rules));
@@ -93,7 +93,7 @@ impl Rules {
 }
 
 impl Rule {
-    fn take(text: &mut &str) -> Result<Self, String> {
+    fn parse_next(text: &mut &str) -> Result<Self, String> {
         let kinds = [
             ("RULE:", "DEFAULT", Field::Subject),
             ("san:dns:", "san:dns", Field::Dns),

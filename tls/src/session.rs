@@ -142,7 +142,7 @@ impl Session for TlsSession {
     ) -> Result<(), SessionError> {
         match &mut self.stage {
             Stage::Handshake(handshake) => {
-                self.job = handshake.take(received)?.or(self.job.take());
+                self.job = handshake.take_flight(received)?.or(self.job.take());
                 Ok(())
             }
             Stage::Open(open) => open.receive(now, received, &mut self.sealed, out),

@@ -86,7 +86,7 @@ impl Rig {
             done: Vec::new(),
             replies: Vec::new(),
         };
-        rig.settle()?;
+        rig.run_until_idle()?;
         let topics = vec![NewTopic {
             name: TOPIC.to_owned(),
             partitions: Some(partitions),
@@ -114,7 +114,7 @@ impl Rig {
     /// One command and its reply.
     pub(super) fn ask(&mut self, command: Command) -> Result<Reply, HotError> {
         self.send(command)?;
-        self.settle()?;
+        self.run_until_idle()?;
         let reply = self.replies.pop();
         reply.ok_or_else(|| HotError::wrong("a command")(&"it has no reply"))
     }
@@ -142,7 +142,7 @@ impl Rig {
     }
 
     /// Rounds until nothing is left to do.
-    fn settle(&mut self) -> Result<(), HotError> {
+    fn run_until_idle(&mut self) -> Result<(), HotError> {
         for _ in 0..ROUNDS_MAX {
             self.feed(Input::RoundEnd)?;
             let is_busy = self.drain()?;
@@ -287,7 +287,7 @@ impl Hot for Spread {
         for command in commands {
             appending.rig.send(command)?;
         }
-        appending.rig.settle()?;
+        appending.rig.run_until_idle()?;
         let replies = std::mem::take(&mut appending.rig.replies);
         let is_good =
             |reply: &Reply| matches!(reply, Reply::Partition(PartitionReply::Appended(Ok(_))));

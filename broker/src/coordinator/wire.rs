@@ -174,7 +174,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a fixed number of bytes.
-    pub fn take(&mut self, length: usize) -> Option<&'a [u8]> {
+    pub fn take_bytes(&mut self, length: usize) -> Option<&'a [u8]> {
         let (head, rest) = self.rest.split_at_checked(length)?;
         self.rest = rest;
         Some(head)
@@ -209,7 +209,7 @@ impl<'a> Reader<'a> {
         let length = usize::try_from(length)
             .ok()
             .filter(|length| *length <= TEXT_BYTES_MAX)?;
-        let text = std::str::from_utf8(self.take(length)?).ok()?;
+        let text = std::str::from_utf8(self.take_bytes(length)?).ok()?;
         Some(Some(text.to_owned()))
     }
 
@@ -224,7 +224,7 @@ impl<'a> Reader<'a> {
             Form::Classic => usize::try_from(self.i32()?).ok()?,
             Form::Flexible => usize::try_from(self.varint()?.checked_sub(1)?).ok()?,
         };
-        Some(Bytes::copy_from_slice(self.take(length)?))
+        Some(Bytes::copy_from_slice(self.take_bytes(length)?))
     }
 
     /// Tagged fields, which only values in the flexible form have.
@@ -236,7 +236,7 @@ impl<'a> Reader<'a> {
         for _ in 0..count {
             let tag = self.varint()?;
             let length = usize::try_from(self.varint()?).ok()?;
-            field(tag, self.take(length)?);
+            field(tag, self.take_bytes(length)?);
         }
         Some(())
     }

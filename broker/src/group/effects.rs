@@ -157,7 +157,7 @@ pub(super) struct Effects {
     pub desk: Desk<Write, TimerKey>,
     /// Tombstones that could not be written.
     pub owed: Owed,
-    /// Bytes that all groups hold, as of their last [`super::state::Group::settle`].
+    /// Bytes that all groups hold, as of their last [`super::state::Group::recount_memory`].
     pub held: usize,
     /// The group metrics.
     pub meters: Arc<GroupMeters>,

@@ -201,7 +201,7 @@ impl Loading {
                 group.offsets.hold(producer, (key, value, write));
             }
             group.set_expiry_timer(effects, now.instant);
-            group.settle(effects);
+            group.recount_memory(effects);
             groups.push(group);
         }
         groups

@@ -31,7 +31,7 @@ impl Owed {
         self.partitions.remove(&partition);
     }
 
-    fn take(&mut self) -> BTreeMap<TopicPartition, BTreeMap<(String, OffsetKey), WriteId>> {
+    fn take_backlog(&mut self) -> BTreeMap<TopicPartition, BTreeMap<(String, OffsetKey), WriteId>> {
         std::mem::take(&mut self.partitions)
     }
 }
@@ -80,7 +80,7 @@ impl Groups {
         if !has_passed {
             return;
         }
-        for (partition, owed) in effects.owed.take() {
+        for (partition, owed) in effects.owed.take_backlog() {
             let due = self.still_owed(partition, owed);
             self.write_forgotten(partition, due);
         }
@@ -101,7 +101,7 @@ impl Groups {
             };
             // A commit from before the tombstone may have become durable since.
             group.offsets.forget(&key, write);
-            group.settle(&mut self.effects);
+            group.recount_memory(&mut self.effects);
             if group.offsets.is_pending(&key) {
                 self.effects.owe(partition, (name, key), write);
             } else if !group.offsets.contains(&key) {

@@ -50,7 +50,7 @@ impl Groups {
                     Phase::Consumer => group.join_readers(effects, place, join, topics),
                     _ => group.join(effects, place.now, place.origin, join),
                 }
-                group.settle(effects);
+                group.recount_memory(effects);
             }
             None => {
                 let error = GroupError::UnknownMember;
@@ -75,7 +75,7 @@ impl Groups {
         }
         let mut group = Group::new(name.to_owned(), place.partition, place.now.wall);
         group.set_expiry_timer(effects, place.now.instant);
-        group.settle(effects);
+        group.recount_memory(effects);
         self.groups.insert(name.to_owned(), group);
         self.count_groups();
         Ok(())
@@ -112,12 +112,12 @@ impl Groups {
                 let results = group.leave_readers(effects, now, &leave.members, topics);
                 group.write_readers(effects);
                 group.answer_written(effects, origin, GroupReply::Left(Ok(results)));
-                return group.settle(effects);
+                return group.recount_memory(effects);
             }
             Some(group) if group.phase == Phase::Streams => Err(GroupError::UnknownMember),
             Some(group) => {
                 let result = group.leave(&mut self.effects, now, &leave.members);
-                group.settle(&mut self.effects);
+                group.recount_memory(&mut self.effects);
                 result
             }
             None => Ok(leave

@@ -208,7 +208,7 @@ impl Group {
     }
 
     /// Updates the shard's memory total with this group's current size.
-    pub(super) fn settle(&mut self, effects: &mut Effects) {
+    pub(super) fn recount_memory(&mut self, effects: &mut Effects) {
         debug_assert_eq!(
             self.streams.is_some(),
             self.phase == Phase::Streams,

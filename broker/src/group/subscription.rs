@@ -106,7 +106,7 @@ pub(super) fn assignment(subscription: &[u8], topics: Vec<AssignedTopic>) -> Byt
 
 fn user_data<'a>(fields: &mut Reader<'a>) -> Option<&'a [u8]> {
     let length = fields.i32()?.max(0);
-    fields.take(usize::try_from(length).ok()?)
+    fields.take_bytes(usize::try_from(length).ok()?)
 }
 
 fn named(fields: &mut Reader<'_>) -> Option<Named> {

@@ -33,7 +33,7 @@ impl Groups {
             } => {
                 if let Some(group) = self.groups.get_mut(&group) {
                     group.assignment_written(effects, now, generation, assignments);
-                    group.settle(effects);
+                    group.recount_memory(effects);
                 }
             }
             Write::Replacement {
@@ -61,7 +61,7 @@ impl Groups {
             } => {
                 if let Some(group) = self.groups.get_mut(&group) {
                     group.commit_written(write, (offsets, transaction), Ok(()));
-                    group.settle(effects);
+                    group.recount_memory(effects);
                     if let Some(producer) = transaction {
                         let of = (group.partition, producer);
                         let waiting = self.undecided.entry(of).or_default();
@@ -190,7 +190,7 @@ impl Groups {
         for name in waiting.unwrap_or_default() {
             if let Some(group) = self.groups.get_mut(&name) {
                 group.offsets.decide(producer, outcome);
-                group.settle(&mut self.effects);
+                group.recount_memory(&mut self.effects);
             }
         }
     }
@@ -200,7 +200,7 @@ impl Groups {
         for (group, key) in offsets {
             if let Some(group) = self.groups.get_mut(group) {
                 group.offsets.forget(key, write);
-                group.settle(&mut self.effects);
+                group.recount_memory(&mut self.effects);
             }
         }
     }

@@ -22,7 +22,7 @@ pub fn metadata_view(image: &Image, config: &BrokerConfig, filter: &TopicFilter)
             .collect(),
         TopicFilter::These(keys) => keys
             .iter()
-            .map(|key| (key.clone(), find(image, key)))
+            .map(|key| (key.clone(), describe_topic(image, key)))
             .collect(),
     };
     MetadataView {
@@ -54,7 +54,7 @@ pub fn topic_view(topic: &TopicState) -> TopicView {
     }
 }
 
-fn find(image: &Image, key: &TopicKey) -> Result<TopicView, MetadataError> {
+fn describe_topic(image: &Image, key: &TopicKey) -> Result<TopicView, MetadataError> {
     match image.resolve(key) {
         Some(topic) => Ok(topic_view(topic)),
         None => Err(missing(key)),

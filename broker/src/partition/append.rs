@@ -127,7 +127,7 @@ impl AppendRules {
             return Err(AppendError::InvalidRecord(what));
         }
         let claimed = TimeSpan::claimed(info);
-        let mut found = self.look(examined)?;
+        let mut found = self.inspect_records(examined)?;
         if let TimeRule::CreateTime {
             before_max_ms,
             after_max_ms,
@@ -195,7 +195,7 @@ impl AppendRules {
     }
 
     /// Inspects the records, if required.
-    fn look(&self, examined: Examined<'_>) -> Result<Option<TimeSpan>, AppendError> {
+    fn inspect_records(&self, examined: Examined<'_>) -> Result<Option<TimeSpan>, AppendError> {
         let is_demanded = examined.info.compression == Compression::None
             || self.depth == Depth::All
             || self.keys == KeyRule::Required;

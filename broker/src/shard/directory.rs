@@ -1,8 +1,8 @@
 //! The partitions of one shard by log and by name.
 //!
-//! Owns: which partitions this shard leads, which logs are strays.
+//! Owns: which partitions this shard leads, which logs are orphans.
 //! Never: creates or deletes logs.
-//! Invariants: a log is served or a stray, never both; `logs` and `by_name` hold the same.
+//! Invariants: a log is served or an orphan, never both; `logs` and `by_name` hold the same.
 //! Source: docs/design/runtime.md#contracts; docs/design/recovery.md#verdicts.
 
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ pub(super) struct Directory {
     /// The same entries for point lookups. Searching the ordered map would cost several cache
     /// misses.
     by_name: FastMap<TopicPartition, LogId>,
-    strays: BTreeMap<TopicPartition, LogId>,
+    orphans: BTreeMap<TopicPartition, LogId>,
 }
 
 impl Directory {
@@ -32,7 +32,7 @@ impl Directory {
             !self.logs.contains_key(&partition.tp),
             "a partition has one log"
         );
-        self.strays.remove(&partition.tp);
+        self.orphans.remove(&partition.tp);
         self.logs.insert(partition.tp, partition.log);
         self.by_name.insert(partition.tp, partition.log);
         let log = partition.log;
@@ -45,9 +45,12 @@ impl Directory {
         );
     }
 
-    pub(super) fn insert_stray(&mut self, tp: TopicPartition, log: LogId) {
-        assert!(!self.logs.contains_key(&tp), "a served log is no stray");
-        self.strays.insert(tp, log);
+    pub(super) fn insert_orphan(&mut self, tp: TopicPartition, log: LogId) {
+        assert!(
+            !self.logs.contains_key(&tp),
+            "a served log is not an orphan"
+        );
+        self.orphans.insert(tp, log);
     }
 
     /// Partitions served.
@@ -106,21 +109,21 @@ impl Directory {
         self.logs.values().copied().collect()
     }
 
-    /// Takes the strays of one topic out.
-    pub(super) fn take_strays_of_topic(&mut self, topic: TopicId) -> Vec<LogId> {
+    /// Takes the orphans of one topic out.
+    pub(super) fn take_orphans_of_topic(&mut self, topic: TopicId) -> Vec<LogId> {
         let found: Vec<_> = self
-            .strays
+            .orphans
             .range(whole(topic))
             .map(|(tp, log)| (*tp, *log))
             .collect();
         for (tp, _) in &found {
-            self.strays.remove(tp);
+            self.orphans.remove(tp);
         }
         found.into_iter().map(|(_, log)| log).collect()
     }
 
-    pub(super) fn strays(&self) -> impl Iterator<Item = TopicPartition> {
-        self.strays.keys().copied()
+    pub(super) fn orphans(&self) -> impl Iterator<Item = TopicPartition> {
+        self.orphans.keys().copied()
     }
 }
 

@@ -77,12 +77,12 @@ impl Shard {
         let Some(guard) = self.guard() else { return };
         if let Some(entries) = guard.poll_entries(now) {
             let notary = self.notary_shard();
-            self.tell(AuditCommand::Append { notary, entries }.into());
+            self.send_as_broker(AuditCommand::Append { notary, entries }.into());
         }
         let (from, users) = (self.config.shard, guard.count(Census::take_news));
         let others = (0..self.config.shards).map(ShardId::new);
         for to in others.filter(|to| *to != from && !users.is_empty()) {
-            self.tell(
+            self.send_as_broker(
                 QuotaCommand::Count {
                     from,
                     to,
@@ -94,7 +94,7 @@ impl Shard {
     }
 
     /// Sends a command as the broker. Its reply identifies itself, so no state is kept.
-    pub(super) fn tell(&mut self, command: Command) {
+    pub(super) fn send_as_broker(&mut self, command: Command) {
         let origin = Origin {
             caller: Caller::broker(self.config.shard),
             ticket: Ticket(0),

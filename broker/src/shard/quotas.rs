@@ -78,7 +78,7 @@ impl Shard {
     /// Reports charges to the cores that own the accounts.
     pub(super) fn report_charges(&mut self, now: Now) {
         while let Some(command) = self.quotas.poll_report(now.instant) {
-            self.tell(command.into());
+            self.send_as_broker(command.into());
         }
     }
 

@@ -49,7 +49,7 @@ impl Shard {
             if self.image.is_deleted(tp.topic) {
                 self.store.delete_log(now, log);
             } else if !self.is_served_here(tp) {
-                self.directory.insert_stray(tp, log);
+                self.directory.insert_orphan(tp, log);
             }
         }
         let image = Arc::clone(&self.image);
@@ -249,7 +249,7 @@ impl Shard {
         for log in self.directory.logs_of_topic(id) {
             self.drop_partition(now, log);
         }
-        for log in self.directory.take_strays_of_topic(id) {
+        for log in self.directory.take_orphans_of_topic(id) {
             self.store.delete_log(now, log);
         }
     }

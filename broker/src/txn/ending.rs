@@ -112,7 +112,7 @@ impl Transactions {
         self.unmarked -= transaction.unmarked.len();
         transaction.unmarked = unmarked.collect();
         self.unmarked += transaction.unmarked.len();
-        self.tell(id);
+        self.request_markers(id);
         self.complete(now, id);
     }
 
@@ -135,7 +135,7 @@ impl Transactions {
     }
 
     /// Requests the markers that are not in flight.
-    fn tell(&mut self, id: &str) {
+    fn request_markers(&mut self, id: &str) {
         let Some(transaction) = self.known.get_mut(id) else {
             return;
         };
@@ -183,7 +183,7 @@ impl Transactions {
         };
         let timers = &mut self.desk.timers;
         if timers.has_passed(&mut transaction.retry, wake_up, now.instant) {
-            self.tell(id);
+            self.request_markers(id);
             self.complete(now, id);
         }
     }

@@ -118,7 +118,9 @@ impl Reader<'_> {
         let id = ProducerId::new(u64::try_from(self.i64()?).ok()?);
         let epoch = ProducerEpoch::new(u16::try_from(self.i16()?).ok()?);
         let timeout_ms = self.millis()?;
-        let [status] = self.take(1)? else { return None };
+        let [status] = self.take_bytes(1)? else {
+            return None;
+        };
         let phase = Phase::from_wire(status.cast_signed())?;
         let mut stored = Stored {
             phase,

@@ -295,7 +295,7 @@ fn logs_of_unknown_topics_are_kept_and_reported() {
     let full = Arc::clone(&rig.image);
     rig.image = Arc::new(Image::default());
     rig.restart();
-    assert_eq!(rig.shard().strays().len(), 1);
+    assert_eq!(rig.shard().orphans().len(), 1);
     let one = batch(rig.now.wall.as_millis(), 1);
     let unknown = PartitionError::UnknownTopicOrPartition;
     assert_eq!(rig.append("t", one), Err(unknown.into()));
@@ -307,7 +307,7 @@ fn logs_of_unknown_topics_are_kept_and_reported() {
         image: full,
         changes,
     });
-    assert!(rig.shard().strays().is_empty());
+    assert!(rig.shard().orphans().is_empty());
     assert_eq!(rig.read("t", 0), vec![(0, 1)]);
 }
 
@@ -321,8 +321,8 @@ fn logs_of_a_topic_that_was_deleted_while_down_are_removed() {
     let (image, ..) = broker::metadata::StateMachine::apply(&rig.image, index, &command);
     rig.image = Arc::new(image);
     rig.restart();
-    assert!(rig.shard().strays().is_empty());
+    assert!(rig.shard().orphans().is_empty());
     rig.image = Arc::new(Image::default());
     rig.restart();
-    assert!(rig.shard().strays().is_empty(), "the log is gone for good");
+    assert!(rig.shard().orphans().is_empty(), "the log is gone for good");
 }

@@ -295,7 +295,7 @@ fn topics_that_come_and_go_leave_nothing_behind() {
         rig.pass(Duration::from_secs(30));
         let left = rig.disk.files.files().len();
         assert!(left <= 16, "files are removed: {left} are left");
-        assert!(rig.shard().strays().is_empty());
+        assert!(rig.shard().orphans().is_empty());
     }
     assert!(rig.replies.is_empty());
 }

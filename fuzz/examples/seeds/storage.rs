@@ -24,7 +24,7 @@ fn tp() -> TopicPartition {
     }
 }
 
-/// The fields of a sealed block; padding and checksum are put back by the target.
+/// The fields of a checksummed block; padding and checksum are put back by the target.
 fn fields(block: &[u8]) -> Vec<u8> {
     let (rest, _) = block
         .split_last_chunk::<4>()
@@ -156,7 +156,7 @@ fn journal_body() -> Vec<u8> {
         batches: 1,
     };
     builder.append(&append, [Bytes::from_static(b"batch")]);
-    let witness = SegDurableEntry {
+    let mark = SegDurableEntry {
         log: LogId(3),
         segment: [6; 16],
         group_seq: 2,
@@ -168,7 +168,7 @@ fn journal_body() -> Vec<u8> {
             has_producers: false,
         }),
     };
-    builder.seg_durable(&witness);
+    builder.seg_durable(&mark);
     let group = builder.finish(frame()).pieces.concat();
     body_of(&group, 2)
 }

@@ -243,7 +243,7 @@ impl Peer {
             let key = crypto::signature::sha256(
                 lines.find_map(|line| credential::cookie(line.as_bytes(), &name))?,
             );
-            let login = self.desk.access.sessions.borrow().find(&key)?.clone();
+            let login = self.desk.access.sessions.borrow().find_login(&key)?.clone();
             Some((key, login))
         };
         let (key, mut login) =

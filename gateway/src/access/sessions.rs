@@ -75,7 +75,7 @@ impl<L> Sessions<L> {
         Ok(())
     }
 
-    pub(super) fn find(&self, key: &Fingerprint) -> Option<&L> {
+    pub(super) fn find_login(&self, key: &Fingerprint) -> Option<&L> {
         self.open.get(key).map(|session| &session.login)
     }
 

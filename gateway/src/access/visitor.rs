@@ -154,7 +154,7 @@ impl Visitor {
         match &self.source {
             Source::Nowhere => false,
             Source::Header => true,
-            Source::Session(key) => access.sessions.borrow().find(key).is_some(),
+            Source::Session(key) => access.sessions.borrow().find_login(key).is_some(),
             Source::Certificate(chain, verified) => access.tls.as_ref().is_some_and(|tls| {
                 let (before, now) = (verified.get(), (tls.edition(), clock::now()));
                 if before.0 == now.0 && now.1 - before.1 < CERTIFICATE_PAUSE {

@@ -23,7 +23,7 @@ use crate::desk::Desk;
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Sends each sink its notifications.
-pub(super) async fn tell(desk: &Desk, news: BTreeMap<String, News>, second: i64) {
+pub(super) async fn notify_sinks(desk: &Desk, news: BTreeMap<String, News>, second: i64) {
     let cluster = desk.cluster_name();
     for (name, news) in news {
         let sink = desk.alerts.kept.borrow().sinks.get(&name).cloned();

@@ -89,13 +89,13 @@ fn plain_line(text: &str) -> String {
 fn open(host: &str, port: u16, plain: TcpStream) -> Result<(Talk, bool), String> {
     if port == TLS_AT_ONCE {
         let mut talk = Talk::new(wrap(host, plain)?);
-        talk.hear(220)?;
+        talk.read_reply(220)?;
         talk.ask("EHLO rapidmq", 250)?;
         return Ok((talk, true));
     }
     let second = plain.try_clone().map_err(|error| error.to_string())?;
     let mut talk = Talk::new(Box::new(plain));
-    talk.hear(220)?;
+    talk.read_reply(220)?;
     let offered = talk.ask("EHLO rapidmq", 250)?;
     if !offered.to_uppercase().contains("STARTTLS") {
         return Ok((talk, false));
@@ -126,11 +126,11 @@ impl Talk {
         let sent = self.0.get_mut().write_all(format!("{line}\r\n").as_bytes());
         sent.and_then(|()| self.0.get_mut().flush())
             .map_err(|error| error.to_string())?;
-        self.hear(expected)
+        self.read_reply(expected)
     }
 
     /// Reads an answer, which may have several lines: `250-…`, the last `250 …`.
-    fn hear(&mut self, expected: u16) -> Result<String, String> {
+    fn read_reply(&mut self, expected: u16) -> Result<String, String> {
         let mut answer = String::new();
         loop {
             let mut line = String::new();

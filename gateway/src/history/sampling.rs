@@ -42,7 +42,7 @@ struct Sample {
 }
 
 impl Sample {
-    fn take(cores: &[CoreMeters]) -> Self {
+    fn read_counters(cores: &[CoreMeters]) -> Self {
         let sum =
             |cell: fn(&CoreMeters) -> &Counter| cores.iter().map(|core| cell(core).get()).sum();
         let (mut appends, mut writes) = (Summary::default(), Summary::default());
@@ -139,7 +139,7 @@ pub(crate) async fn keep(desk: Rc<Desk>) {
         if desk.meters().is_empty() {
             continue;
         }
-        let now = Sample::take(desk.meters());
+        let now = Sample::read_counters(desk.meters());
         let at = now.at;
         let is_due = |last: Option<Instant>, pause| last.is_none_or(|last| at - last >= pause);
         let second = desk.second();
@@ -152,7 +152,7 @@ pub(crate) async fn keep(desk: Rc<Desk>) {
                 let clock = (cores.after(Duration::ZERO).as_nanos(), clock::wall_ms());
                 history
                     .waterfalls
-                    .look(desk.meters(), (second, usual), clock);
+                    .collect_spans(desk.meters(), (second, usual), clock);
                 let traces = history.waterfalls.traces(second);
                 let desk = Rc::clone(&desk);
                 spawn_local(async move { traces::send(&desk, traces).await });
@@ -179,7 +179,7 @@ pub(crate) async fn keep(desk: Rc<Desk>) {
 
 fn note_process(desk: &Desk, second: i64, passed: Option<Duration>) {
     let (cpu, lost) = (desk.process.cpu.get(), desk.process.lines_lost.get());
-    process::look(&desk.process, desk.state.phase(), &*desk.operator);
+    process::update_meters(&desk.process, desk.state.phase(), &*desk.operator);
     let seconds = passed.map_or(1, |passed| i64::try_from(passed.as_secs()).unwrap_or(1));
     let mut history = desk.history.borrow_mut();
     let mut put = |name, value| history.put(name, (second, seconds), value, Fold::Mean);

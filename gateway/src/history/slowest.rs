@@ -74,7 +74,7 @@ pub(crate) struct Waterfalls {
 impl Waterfalls {
     /// Collects the slow spans since the last call. `clock` is the cores' time in ns and the wall
     /// time in ms.
-    pub(super) fn look(
+    pub(super) fn collect_spans(
         &mut self,
         cores: &[CoreMeters],
         (second, usual): (i64, Option<Duration>),

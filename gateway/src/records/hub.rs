@@ -84,7 +84,7 @@ impl Hub {
     }
 
     /// A page recently built for another reader.
-    pub(super) fn find(&self, question: &Question) -> Option<Rc<Page>> {
+    pub(super) fn find_page(&self, question: &Question) -> Option<Rc<Page>> {
         let pages = self.pages.borrow();
         let found = pages.iter().find(|(own, _)| own == question);
         found.map(|(_, page)| Rc::clone(page))

@@ -197,7 +197,7 @@ impl Reading {
         let parts = self.gather().await?;
         // The guard knows nothing of a logout.
         self.visitor.check()?;
-        let mut page = take(&mut self.cursor, parts, self.max);
+        let mut page = take_page(&mut self.cursor, parts, self.max);
         if self.is_part {
             page.next.push(PART);
         }
@@ -211,7 +211,7 @@ impl Reading {
             .require(Operation::Read, Resource::Topic(&self.topic.name))?;
         let wishes = format!("{} {}", self.max, self.lens.name);
         let question = (self.topic.id.to_string(), write(&self.cursor), wishes);
-        if let Some(page) = desk.hub.find(&question) {
+        if let Some(page) = desk.hub.find_page(&question) {
             self.cursor = parse(&page.next)?;
             return Ok(page);
         }
@@ -431,7 +431,7 @@ fn open(
         let room = max - part.found.len();
         let taken = match uncommitted.has(&info) {
             true => Ok(true),
-            false => part.take(partition, (&info, bytes), (room, lens)),
+            false => part.take_records(partition, (&info, bytes), (room, lens)),
         };
         match taken {
             Ok(true) => {}
@@ -452,7 +452,7 @@ fn open(
 
 impl Part {
     /// Takes records of a batch; `false` if not all of them have room.
-    fn take(
+    fn take_records(
         &mut self,
         partition: PartitionId,
         (info, bytes): (&BatchInfo, &[u8]),
@@ -516,7 +516,7 @@ async fn wait_for_any(
 }
 
 /// Cuts a page from the gathered records and advances the cursor.
-fn take(cursor: &mut Cursor, parts: BTreeMap<PartitionId, Part>, max: usize) -> Page {
+fn take_page(cursor: &mut Cursor, parts: BTreeMap<PartitionId, Part>, max: usize) -> Page {
     let gone = parts.values().map(|part| part.gone).sum();
     let damaged = parts.values().map(|part| part.damaged).sum();
     let mut found = Vec::new();

@@ -112,7 +112,7 @@ pub(crate) async fn search(ask: Ask) -> Result<Answer, Problem> {
     if !ask.accepts(EVENTS) {
         let _turn = turn(&desk)?;
         let end = search.run(search.started + PATIENCE, &mut None).await?;
-        return Ok(Answer::new(JSON, search.tell(Some(end)) + "\n"));
+        return Ok(Answer::new(JSON, search.report_progress(Some(end)) + "\n"));
     }
     if desk.searches.available_permits() == 0 {
         return Err(busy());
@@ -207,7 +207,7 @@ impl Search {
                 && now - told >= PAUSE
             {
                 told = now;
-                let event = format!("data: {}\n\n", self.tell(None));
+                let event = format!("data: {}\n\n", self.report_progress(None));
                 if events.send(event.into()).await.is_err() {
                     return Ok(End::Time);
                 }
@@ -221,7 +221,7 @@ impl Search {
         let end = self
             .run(self.started + SEARCH_TIME_MAX, &mut Some(events))
             .await?;
-        Ok(self.tell(Some(end)))
+        Ok(self.report_progress(Some(end)))
     }
 
     /// Looks at the next piece of one partition, and lets the others have their turn.
@@ -240,7 +240,8 @@ impl Search {
         };
         let room = self.max - self.seen.found;
         let lens = Arc::clone(&self.lens);
-        let looked = spawn_blocking(move || look((partition, from, to), &fetched, (room, &lens)));
+        let looked =
+            spawn_blocking(move || scan_batches((partition, from, to), &fetched, (room, &lens)));
         let looked = looked
             .await
             .map_err(|_| Problem::new(NO_ANSWER, "the broker stops"))?;
@@ -268,7 +269,7 @@ impl Search {
     }
 
     /// Reports new matches and the progress.
-    fn tell(&mut self, end: Option<End>) -> String {
+    fn report_progress(&mut self, end: Option<End>) -> String {
         let mut found = std::mem::take(&mut self.found);
         found.sort_by_key(|one| one.time);
         let records: Vec<String> = found.into_iter().map(|one| one.shown).collect();
@@ -341,7 +342,7 @@ struct Looked {
 }
 
 /// Opens the batches of a piece. A damaged one is counted and skipped.
-fn look(
+fn scan_batches(
     (partition, from, to): (PartitionId, Offset, Offset),
     fetched: &Fetched,
     (room, lens): (usize, &Lens),

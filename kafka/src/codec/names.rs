@@ -31,7 +31,7 @@ impl TopicLabel {
     /// The topic field is missing.
     pub(crate) fn read_name(reader: &mut Reader<'_>, names: &mut Names) -> Result<Self, WireError> {
         let bytes = reader.text_bytes()?;
-        if let Some(known) = names.find(bytes) {
+        if let Some(known) = names.find_name(bytes) {
             return Ok(Self::Name(known));
         }
         Ok(Self::Name(names.keep(&text::read(bytes))))
@@ -73,7 +73,7 @@ pub(crate) struct Names {
 }
 
 impl Names {
-    fn find(&self, bytes: &[u8]) -> Option<Rc<str>> {
+    fn find_name(&self, bytes: &[u8]) -> Option<Rc<str>> {
         let last = self.last.as_ref();
         last.filter(|last| last.as_bytes() == bytes).cloned()
     }

@@ -47,7 +47,7 @@ impl<'a> Reader<'a> {
     }
 
     #[inline(always)]
-    fn take<const N: usize>(&mut self) -> Result<[u8; N], WireError> {
+    fn take_array<const N: usize>(&mut self) -> Result<[u8; N], WireError> {
         let found = self
             .bytes
             .get(self.at..)
@@ -71,27 +71,27 @@ impl<'a> Reader<'a> {
 
     /// A signed byte.
     pub(crate) fn i8(&mut self) -> Result<i8, WireError> {
-        self.take().map(i8::from_be_bytes)
+        self.take_array().map(i8::from_be_bytes)
     }
 
     /// A 16-bit number.
     pub(crate) fn i16(&mut self) -> Result<i16, WireError> {
-        self.take().map(i16::from_be_bytes)
+        self.take_array().map(i16::from_be_bytes)
     }
 
     /// A 32-bit number.
     pub(crate) fn i32(&mut self) -> Result<i32, WireError> {
-        self.take().map(i32::from_be_bytes)
+        self.take_array().map(i32::from_be_bytes)
     }
 
     /// A 64-bit number.
     pub(crate) fn i64(&mut self) -> Result<i64, WireError> {
-        self.take().map(i64::from_be_bytes)
+        self.take_array().map(i64::from_be_bytes)
     }
 
     /// Sixteen raw bytes.
     pub(crate) fn uuid(&mut self) -> Result<[u8; 16], WireError> {
-        self.take()
+        self.take_array()
     }
 
     /// An unsigned number of one to five bytes.
@@ -111,7 +111,7 @@ impl<'a> Reader<'a> {
         let at = self.place();
         let mut value: u32 = 0;
         for shift in [0_u32, 7, 14, 21, 28] {
-            let [byte] = self.take::<1>()?;
+            let [byte] = self.take_array::<1>()?;
             let bits = u32::from(byte & 0x7f);
             if shift == 28 && bits > 0x0f {
                 return Err(WireError::BadVarint { at });

@@ -49,13 +49,19 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         changes,
         validate_only: body.validate_only,
     });
-    gather::ask_rest(call, refused, command, take, move |call, outcomes| {
-        let entries = entities.into_iter().zip(outcomes);
-        let entries = entries
-            .map(|(parts, outcome)| altered(parts, outcome))
-            .collect();
-        call.respond(&build!(AlterClientQuotasResponse { entries }))
-    })
+    gather::ask_rest(
+        call,
+        refused,
+        command,
+        unpack_reply,
+        move |call, outcomes| {
+            let entries = entities.into_iter().zip(outcomes);
+            let entries = entries
+                .map(|(parts, outcome)| altered(parts, outcome))
+                .collect();
+            call.respond(&build!(AlterClientQuotasResponse { entries }))
+        },
+    )
 }
 
 fn bad(message: impl Into<String>) -> Refusal {
@@ -111,7 +117,7 @@ fn entity(parts: &Parts) -> Result<QuotaEntity, Refusal> {
     }
 }
 
-fn take(reply: Reply) -> Option<Vec<Result<(), MetadataError>>> {
+fn unpack_reply(reply: Reply) -> Option<Vec<Result<(), MetadataError>>> {
     let Reply::Quota(QuotaReply::Altered(outcomes)) = reply else {
         return None;
     };

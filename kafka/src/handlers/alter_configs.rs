@@ -45,22 +45,28 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         changes,
         validate_only: body.validate_only,
     });
-    gather::ask_rest(call, refused, command, take, move |call, outcomes| {
-        let responses = places
-            .into_iter()
-            .zip(outcomes)
-            .map(|((kind, name), outcome)| {
-                let (error_code, error_message) = configs::altered(outcome);
-                build!(AlterConfigsResourceResponse {
-                    error_code,
-                    error_message,
-                    resource_type: kind,
-                    resource_name: name,
-                })
-            });
-        let responses = responses.collect();
-        call.respond(&build!(AlterConfigsResponse { responses }))
-    })
+    gather::ask_rest(
+        call,
+        refused,
+        command,
+        unpack_reply,
+        move |call, outcomes| {
+            let responses = places
+                .into_iter()
+                .zip(outcomes)
+                .map(|((kind, name), outcome)| {
+                    let (error_code, error_message) = configs::altered(outcome);
+                    build!(AlterConfigsResourceResponse {
+                        error_code,
+                        error_message,
+                        resource_type: kind,
+                        resource_name: name,
+                    })
+                });
+            let responses = responses.collect();
+            call.respond(&build!(AlterConfigsResponse { responses }))
+        },
+    )
 }
 
 /// A resource named more than once.
@@ -84,7 +90,7 @@ fn change(resource: &AlterConfigsResource) -> Result<ConfigChange, Refusal> {
 }
 
 /// Extracts the results from the reply.
-pub(super) fn take(reply: Reply) -> Option<Vec<Result<(), api::error::MetadataError>>> {
+pub(super) fn unpack_reply(reply: Reply) -> Option<Vec<Result<(), api::error::MetadataError>>> {
     let Reply::Config(ConfigReply::Altered(results)) = reply else {
         return None;
     };

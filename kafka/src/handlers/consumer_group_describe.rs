@@ -33,7 +33,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     let has_operations = body.include_authorized_operations;
     let groups = values::distinct(body.group_ids);
     let fan = ask(call, &groups);
-    fan.finish(call, take, move |call, outcomes| {
+    fan.finish(call, unpack_reply, move |call, outcomes| {
         let version = call.version();
         let entries = groups.into_iter().zip(outcomes).map(|(group, outcome)| {
             let mut entry = entry(outcome, version);
@@ -60,7 +60,7 @@ pub(super) fn ask(call: &mut Call<'_>, groups: &[StrBytes]) -> FanOut<Outcome> {
     fan
 }
 
-pub(super) fn take(reply: Reply) -> Option<Outcome> {
+pub(super) fn unpack_reply(reply: Reply) -> Option<Outcome> {
     let Reply::Group(GroupReply::Described(result)) = reply else {
         return None;
     };

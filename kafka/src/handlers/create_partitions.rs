@@ -55,26 +55,32 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     });
     let charge = Charge::begin(call, FIRST_REFUSED);
     let command = command.map(|command| charge.on(command));
-    gather::ask_rest(call, refused, command, take, move |call, outcomes| {
-        let errors = outcomes.iter().flatten();
-        charge.settle(call, errors.filter_map(|(_, made)| made.as_ref().err()));
-        let results = names.into_iter().zip(outcomes).map(|(name, outcome)| {
-            let (error_code, error_message) = match outcome {
-                Ok((_, result)) => values::outcome(&result, error_map::metadata),
-                Err(refusal) => (
-                    refusal.code.to_wire(),
-                    Some(StrBytes::from(refusal.message)),
-                ),
-            };
-            build!(CreatePartitionsTopicResult {
-                name,
-                error_code,
-                error_message,
-            })
-        });
-        let results = results.collect();
-        call.respond(&build!(CreatePartitionsResponse { results }))
-    })
+    gather::ask_rest(
+        call,
+        refused,
+        command,
+        unpack_reply,
+        move |call, outcomes| {
+            let errors = outcomes.iter().flatten();
+            charge.throttle_client(call, errors.filter_map(|(_, made)| made.as_ref().err()));
+            let results = names.into_iter().zip(outcomes).map(|(name, outcome)| {
+                let (error_code, error_message) = match outcome {
+                    Ok((_, result)) => values::outcome(&result, error_map::metadata),
+                    Err(refusal) => (
+                        refusal.code.to_wire(),
+                        Some(StrBytes::from(refusal.message)),
+                    ),
+                };
+                build!(CreatePartitionsTopicResult {
+                    name,
+                    error_code,
+                    error_message,
+                })
+            });
+            let results = results.collect();
+            call.respond(&build!(CreatePartitionsResponse { results }))
+        },
+    )
 }
 
 fn growth(topic: &CreatePartitionsTopic) -> Result<Growth, Refusal> {
@@ -101,7 +107,7 @@ fn growth(topic: &CreatePartitionsTopic) -> Result<Growth, Refusal> {
     Ok((values::text(&topic.name), count, assignment))
 }
 
-fn take(reply: Reply) -> Option<Vec<Grown>> {
+fn unpack_reply(reply: Reply) -> Option<Vec<Grown>> {
     let Reply::Topic(TopicReply::PartitionsCreated(topics)) = reply else {
         return None;
     };

@@ -61,18 +61,24 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     });
     let charge = Charge::begin(call, FIRST_REFUSED);
     let command = command.map(|command| charge.on(command));
-    gather::ask_rest(call, refused, command, take, move |call, outcomes| {
-        let errors = outcomes.iter().flatten();
-        charge.settle(call, errors.filter_map(|(_, made)| made.as_ref().err()));
-        let entries = names.into_iter().zip(outcomes);
-        let topics = entries
-            .map(|(name, outcome)| result(call, name, outcome))
-            .collect();
-        call.respond(&build!(CreateTopicsResponse { topics }))
-    })
+    gather::ask_rest(
+        call,
+        refused,
+        command,
+        unpack_reply,
+        move |call, outcomes| {
+            let errors = outcomes.iter().flatten();
+            charge.throttle_client(call, errors.filter_map(|(_, made)| made.as_ref().err()));
+            let entries = names.into_iter().zip(outcomes);
+            let topics = entries
+                .map(|(name, outcome)| result(call, name, outcome))
+                .collect();
+            call.respond(&build!(CreateTopicsResponse { topics }))
+        },
+    )
 }
 
-fn take(reply: Reply) -> Option<Vec<Created>> {
+fn unpack_reply(reply: Reply) -> Option<Vec<Created>> {
     let Reply::Topic(TopicReply::Created(topics)) = reply else {
         return None;
     };

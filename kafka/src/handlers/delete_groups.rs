@@ -24,7 +24,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         let group = values::text(group);
         fan.ask(call, GroupCommand::Delete { group });
     }
-    fan.finish(call, take, move |call, outcomes| {
+    fan.finish(call, unpack_reply, move |call, outcomes| {
         let results = groups.into_iter().zip(outcomes).map(|(group, outcome)| {
             let (error_code, error_message) =
                 values::outcome(&outcome, |error| error_map::group(*error));
@@ -39,7 +39,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     })
 }
 
-fn take(reply: Reply) -> Option<Result<(), GroupError>> {
+fn unpack_reply(reply: Reply) -> Option<Result<(), GroupError>> {
     let Reply::Group(GroupReply::Deleted(result)) = reply else {
         return None;
     };

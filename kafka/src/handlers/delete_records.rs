@@ -40,7 +40,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
             .map(|partition| partition.partition_index);
         shape.push((topic.name.clone(), indexes.collect()));
     }
-    fan.finish(call, take, move |call, outcomes| {
+    fan.finish(call, unpack_reply, move |call, outcomes| {
         let mut outcomes = outcomes.into_iter();
         let topics = shape.into_iter().map(|(name, indexes)| {
             let entries = indexes.into_iter().zip(outcomes.by_ref());
@@ -69,7 +69,7 @@ fn plan(topic: &StrBytes, partition: &DeleteRecordsPartition) -> Result<DeleteRe
     })
 }
 
-fn take(reply: Reply) -> Option<Outcome> {
+fn unpack_reply(reply: Reply) -> Option<Outcome> {
     let Reply::Partition(PartitionReply::RecordsDeleted(result)) = reply else {
         return None;
     };

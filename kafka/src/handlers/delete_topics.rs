@@ -54,15 +54,21 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     let command = (!topics.is_empty()).then_some(TopicCommand::Delete { topics });
     let charge = Charge::begin(call, FIRST_REFUSED);
     let command = command.map(|command| charge.on(command));
-    gather::ask_rest(call, refused, command, take, move |call, outcomes| {
-        let errors = outcomes.iter().flatten();
-        charge.settle(call, errors.filter_map(|gone| gone.result.as_ref().err()));
-        let entries = elements.into_iter().zip(outcomes);
-        let responses = entries
-            .map(|(element, outcome)| result(element, outcome, call.version()))
-            .collect();
-        call.respond(&build!(DeleteTopicsResponse { responses }))
-    })
+    gather::ask_rest(
+        call,
+        refused,
+        command,
+        unpack_reply,
+        move |call, outcomes| {
+            let errors = outcomes.iter().flatten();
+            charge.throttle_client(call, errors.filter_map(|gone| gone.result.as_ref().err()));
+            let entries = elements.into_iter().zip(outcomes);
+            let responses = entries
+                .map(|(element, outcome)| result(element, outcome, call.version()))
+                .collect();
+            call.respond(&build!(DeleteTopicsResponse { responses }))
+        },
+    )
 }
 
 fn key(element: &DeleteTopicState) -> (Option<StrBytes>, Uuid) {
@@ -95,7 +101,7 @@ fn code(error: &MetadataError, version: i16) -> Code {
     }
 }
 
-fn take(reply: Reply) -> Option<Vec<DeletedTopic>> {
+fn unpack_reply(reply: Reply) -> Option<Vec<DeletedTopic>> {
     let Reply::Topic(TopicReply::Deleted(topics)) = reply else {
         return None;
     };

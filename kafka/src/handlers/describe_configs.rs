@@ -65,17 +65,23 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         resources.extend(found.map(|found| (found, keys)));
     }
     let command = (!resources.is_empty()).then_some(ConfigCommand::Describe { resources });
-    gather::ask_rest(call, refused, command, take, move |call, outcomes| {
-        let results = places.into_iter().zip(outcomes);
-        let results = results.map(|((kind, name), outcome)| {
-            let mut result = result(outcome, extras);
-            result.resource_type = kind;
-            result.resource_name = name;
-            result
-        });
-        let results = results.collect();
-        call.respond(&build!(DescribeConfigsResponse { results }))
-    })
+    gather::ask_rest(
+        call,
+        refused,
+        command,
+        unpack_reply,
+        move |call, outcomes| {
+            let results = places.into_iter().zip(outcomes);
+            let results = results.map(|((kind, name), outcome)| {
+                let mut result = result(outcome, extras);
+                result.resource_type = kind;
+                result.resource_name = name;
+                result
+            });
+            let results = results.collect();
+            call.respond(&build!(DescribeConfigsResponse { results }))
+        },
+    )
 }
 
 /// The answer for the loggers of a broker, which has none whose level could be changed.
@@ -92,7 +98,7 @@ fn too_many() -> Refusal {
     Refusal::new(Code::PolicyViolation, message)
 }
 
-fn take(reply: Reply) -> Option<Vec<Described>> {
+fn unpack_reply(reply: Reply) -> Option<Vec<Described>> {
     let Reply::Config(ConfigReply::Described(results)) = reply else {
         return None;
     };

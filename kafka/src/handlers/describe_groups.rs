@@ -32,7 +32,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         let group = values::text(group);
         fan.ask(call, GroupCommand::Describe { group });
     }
-    fan.finish(call, take, move |call, outcomes| {
+    fan.finish(call, unpack_reply, move |call, outcomes| {
         let version = call.version();
         let entries = groups.into_iter().zip(outcomes).map(|(group, outcome)| {
             let mut entry = entry(outcome, version);
@@ -47,7 +47,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     })
 }
 
-fn take(reply: Reply) -> Option<Outcome> {
+fn unpack_reply(reply: Reply) -> Option<Outcome> {
     let Reply::Group(GroupReply::Described(result)) = reply else {
         return None;
     };

@@ -44,7 +44,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
             }
         }
     }
-    fan.finish(call, take, move |call, outcomes| {
+    fan.finish(call, unpack_reply, move |call, outcomes| {
         let mut outcomes = outcomes.into_iter();
         let topics = body.topics.into_iter().map(|topic| {
             let asked = topic.partition_indexes.iter().zip(outcomes.by_ref());
@@ -60,7 +60,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     })
 }
 
-fn take(reply: Reply) -> Option<Outcome> {
+fn unpack_reply(reply: Reply) -> Option<Outcome> {
     let Reply::Partition(PartitionReply::Producers(result)) = reply else {
         return None;
     };

@@ -30,14 +30,14 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         let id = values::text(id);
         fan.ask(call, TransactionCommand::Describe { id });
     }
-    fan.finish(call, take, move |call, outcomes| {
+    fan.finish(call, unpack_reply, move |call, outcomes| {
         let states = ids.into_iter().zip(outcomes);
         let transaction_states = states.map(|(id, outcome)| entry(id, outcome)).collect();
         call.respond(&build!(DescribeTransactionsResponse { transaction_states }))
     })
 }
 
-fn take(reply: Reply) -> Option<Outcome> {
+fn unpack_reply(reply: Reply) -> Option<Outcome> {
     let Reply::Transaction(TransactionReply::Described(result)) = reply else {
         return None;
     };

@@ -36,7 +36,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
             Err(refusal) => fan.known(Err(refusal)),
         }
     }
-    fan.finish(call, take, move |call, outcomes| {
+    fan.finish(call, unpack_reply, move |call, outcomes| {
         let entries = keys
             .into_iter()
             .zip(outcomes)
@@ -62,7 +62,7 @@ fn question(key_type: i8, key: String) -> Result<CoordinatorCommand, Refusal> {
     }
 }
 
-fn take(reply: Reply) -> Option<Outcome> {
+fn unpack_reply(reply: Reply) -> Option<Outcome> {
     let Reply::Coordinator(CoordinatorReply::Found(result)) = reply else {
         return None;
     };

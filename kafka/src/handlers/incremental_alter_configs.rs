@@ -51,7 +51,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         call,
         refused,
         command,
-        alter_configs::take,
+        alter_configs::unpack_reply,
         move |call, outcomes| {
             let responses = places
                 .into_iter()

@@ -57,7 +57,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     } else if kinds.contains(&BROKER) || kinds.contains(&BROKER_LOGGER) {
         fan.ask(call, described::command(TopicFilter::These(Vec::new())));
     }
-    fan.finish(call, take, move |call, answers| {
+    fan.finish(call, unpack_reply, move |call, answers| {
         let mut config_resources = Vec::new();
         for answer in answers {
             match answer {
@@ -76,7 +76,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     })
 }
 
-fn take(reply: Reply) -> Option<Answer> {
+fn unpack_reply(reply: Reply) -> Option<Answer> {
     match reply {
         Reply::Topic(TopicReply::Described(view)) => Some(Answer::Described(view)),
         Reply::Config(ConfigReply::Listed(named)) => Some(Answer::Listed(named)),

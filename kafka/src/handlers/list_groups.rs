@@ -32,7 +32,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
             },
         );
     }
-    fan.finish(call, take, move |call, outcomes| {
+    fan.finish(call, unpack_reply, move |call, outcomes| {
         let response = match outcomes.into_iter().collect::<Result<Vec<_>, _>>() {
             Ok(groups) => {
                 let mut groups: Vec<_> = groups.into_iter().flatten().collect();
@@ -52,7 +52,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     })
 }
 
-fn take(reply: Reply) -> Option<Outcome> {
+fn unpack_reply(reply: Reply) -> Option<Outcome> {
     let Reply::Coordinator(CoordinatorReply::Groups(result)) = reply else {
         return None;
     };

@@ -76,7 +76,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
             shape.push((topic.name.clone(), places));
         }
     }
-    fan.finish(call, take, move |call, outcomes| {
+    fan.finish(call, unpack_reply, move |call, outcomes| {
         respond(call, shape, outcomes.into_vec())
     })
 }
@@ -127,7 +127,7 @@ fn lookup(
     })
 }
 
-fn take(reply: Reply) -> Option<Outcome> {
+fn unpack_reply(reply: Reply) -> Option<Outcome> {
     let Reply::Partition(PartitionReply::Offset(result)) = reply else {
         return None;
     };

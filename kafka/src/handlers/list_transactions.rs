@@ -62,7 +62,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         fan.ask(call, CoordinatorCommand::ListTransactions { shard });
     }
     let now = call.now.wall;
-    fan.finish(call, take, move |call, outcomes| {
+    fan.finish(call, unpack_reply, move |call, outcomes| {
         let response = match outcomes.into_iter().collect::<Result<Vec<_>, _>>() {
             Ok(listed) => {
                 let listed = listed.into_iter().flatten();
@@ -100,7 +100,7 @@ fn pattern(wanted: Option<&StrBytes>) -> Result<Option<Regex>, regex_lite::Error
     wanted.map(compile).transpose()
 }
 
-fn take(reply: Reply) -> Option<Outcome> {
+fn unpack_reply(reply: Reply) -> Option<Outcome> {
     let Reply::Coordinator(CoordinatorReply::Transactions(result)) = reply else {
         return None;
     };

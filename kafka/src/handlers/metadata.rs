@@ -68,7 +68,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         let Reply::Topic(TopicReply::Described(view)) = reply else {
             return Err(call.unexpected());
         };
-        charge.settle(call, std::iter::empty());
+        charge.throttle_client(call, std::iter::empty());
         respond(call, &wanted, view)
     }))
 }

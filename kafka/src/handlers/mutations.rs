@@ -50,7 +50,7 @@ impl Charge {
     }
 
     /// Computes the throttle time once the command is answered with these errors.
-    pub(super) fn settle<'a>(
+    pub(super) fn throttle_client<'a>(
         self,
         call: &mut Call<'_>,
         mut errors: impl Iterator<Item = &'a MetadataError>,

@@ -53,9 +53,13 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
             transaction: None,
         })
     });
-    gather::ask_rest(call, refused, command, take, move |call, outcomes| {
-        respond(call, body, outcomes)
-    })
+    gather::ask_rest(
+        call,
+        refused,
+        command,
+        unpack_reply,
+        move |call, outcomes| respond(call, body, outcomes),
+    )
 }
 
 fn member(body: &OffsetCommitRequest) -> MemberKey {
@@ -95,7 +99,7 @@ pub(super) fn offset(
     })
 }
 
-pub(super) fn take(reply: Reply) -> Option<Vec<Result<(), GroupError>>> {
+pub(super) fn unpack_reply(reply: Reply) -> Option<Vec<Result<(), GroupError>>> {
     let Reply::Group(GroupReply::OffsetsCommitted(results)) = reply else {
         return None;
     };

@@ -120,7 +120,7 @@ impl Gather for Lookup {
         reply: Reply,
     ) -> Result<Option<Response>, SessionError> {
         if let Reply::Group(GroupReply::CommittedOffsets(answer)) = reply {
-            return self.take(call, index, answer);
+            return self.record_reply(call, index, answer);
         }
         let Reply::Topic(TopicReply::Described(view)) = reply else {
             return Err(call.unexpected());
@@ -130,7 +130,7 @@ impl Gather for Lookup {
 }
 
 impl Lookup {
-    fn take(
+    fn record_reply(
         &mut self,
         call: &mut Call<'_>,
         index: u32,

@@ -46,7 +46,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         });
         shape.push((topic.topic.clone(), places.collect()));
     }
-    fan.finish(call, take, move |call, outcomes| {
+    fan.finish(call, unpack_reply, move |call, outcomes| {
         let mut outcomes = outcomes.into_iter();
         let topics = shape.into_iter().map(|(name, places)| {
             let entries = places.into_iter().zip(outcomes.by_ref());
@@ -73,7 +73,7 @@ fn plan(topic: &StrBytes, partition: &OffsetForLeaderPartition) -> Result<EpochE
     })
 }
 
-fn take(reply: Reply) -> Option<Outcome> {
+fn unpack_reply(reply: Reply) -> Option<Outcome> {
     let Reply::Partition(PartitionReply::EpochEnd(result)) = reply else {
         return None;
     };

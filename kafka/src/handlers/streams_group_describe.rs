@@ -14,7 +14,7 @@ use api::group::streams::{
     InternalTopic, Role, TaskOffsets, Tasks, ThreadView, Topology, by_subtopology,
 };
 
-use super::consumer_group_describe::{AWAY, Outcome, ask, take};
+use super::consumer_group_describe::{AWAY, Outcome, ask, unpack_reply};
 use super::rights::NOT_ASKED;
 use super::values;
 use crate::codec::message::streams_group_describe_response as wire;
@@ -29,7 +29,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     let has_operations = body.include_authorized_operations;
     let groups = values::distinct(body.group_ids);
     let fan = ask(call, &groups);
-    fan.finish(call, take, move |call, outcomes| {
+    fan.finish(call, unpack_reply, move |call, outcomes| {
         let entries = groups.into_iter().zip(outcomes);
         let entries = entries.map(|(group, outcome)| {
             let operations = has_operations.then(|| call.operations(Resource::Group(&group)));

@@ -64,7 +64,7 @@ impl Gather for Heartbeat {
                 let topics = topics.iter();
                 let failed = topics.filter_map(|(name, made)| Some((name, made.as_ref().err()?)));
                 explain(&mut beaten, failed.clone());
-                charge.settle(call, failed.map(|(_, error)| error));
+                charge.throttle_client(call, failed.map(|(_, error)| error));
                 beaten
             }
             _ => return Err(call.unexpected()),

@@ -10,7 +10,7 @@ use api::group::{Commit, MemberKey, Position};
 use api::transaction::{Enrolment, Membership};
 use api::{GroupCommand, SessionError};
 
-use super::offset_commit::{offset, take};
+use super::offset_commit::{offset, unpack_reply};
 use super::values;
 use crate::codec::build;
 use crate::codec::message::txn_offset_commit_request::TxnOffsetCommitRequestTopic;
@@ -82,9 +82,13 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         })
     });
     let topics = std::mem::take(&mut body.topics);
-    gather::ask_rest(call, refused, command, take, move |call, outcomes| {
-        respond(call, topics, outcomes)
-    })
+    gather::ask_rest(
+        call,
+        refused,
+        command,
+        unpack_reply,
+        move |call, outcomes| respond(call, topics, outcomes),
+    )
 }
 
 fn respond(

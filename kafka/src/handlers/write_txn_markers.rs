@@ -47,7 +47,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
             }
         }
     }
-    fan.finish(call, take, move |call, outcomes| {
+    fan.finish(call, unpack_reply, move |call, outcomes| {
         let mut outcomes = outcomes.into_iter();
         let markers = body.markers.into_iter().map(|marker| {
             let topics = marker.topics.into_iter().map(|topic| {
@@ -75,7 +75,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     })
 }
 
-fn take(reply: Reply) -> Option<Code> {
+fn unpack_reply(reply: Reply) -> Option<Code> {
     let Reply::Partition(PartitionReply::TransactionEnded(result)) = reply else {
         return None;
     };

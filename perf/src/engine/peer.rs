@@ -127,7 +127,7 @@ impl Producer {
                     if arrivals.peek() > until {
                         break;
                     }
-                    arrivals.take()
+                    arrivals.take_due()
                 }
             };
             self.send(link, intended)?;
@@ -185,7 +185,7 @@ impl Producer {
     }
 
     /// Counts the requests left unanswered or unsent at the end.
-    pub(super) fn settle(&mut self, step: Step, measured: &mut Measured) {
+    pub(super) fn count_unfinished(&mut self, step: Step, measured: &mut Measured) {
         for timing in self.in_flight.drain(..) {
             measured.outstanding(step.window, timing.intended, step.now);
             measured.unanswered += u64::from(step.window.holds(timing.intended));
@@ -194,7 +194,7 @@ impl Producer {
             return;
         };
         while arrivals.peek() < step.window.end {
-            let intended = arrivals.take();
+            let intended = arrivals.take_due();
             if step.window.holds(intended) {
                 measured.outstanding(step.window, intended, step.now);
                 measured.unsent += 1;

@@ -4,7 +4,7 @@ mod server;
 
 use std::time::Duration;
 
-use super::{NoWitness, Positions, run, single_leader};
+use super::{NoObserver, Positions, run, single_leader};
 use crate::load::Load;
 use server::{Behaviour, Server};
 
@@ -20,7 +20,7 @@ fn load() -> Load {
 
 fn outcome(load: &Load, server: &Server) -> super::Outcome {
     let leaders = single_leader(load, server.address());
-    run(load, &leaders, &Positions::default(), &mut NoWitness).unwrap()
+    run(load, &leaders, &Positions::default(), &mut NoObserver).unwrap()
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn requests_that_are_due_and_cannot_be_sent_count_with_the_time_they_waited() {
 fn a_server_that_goes_away_fails_the_run() {
     let server = Server::start(Behaviour::CloseAfter(20));
     let leaders = single_leader(&load(), server.address());
-    let failed = run(&load(), &leaders, &Positions::default(), &mut NoWitness);
+    let failed = run(&load(), &leaders, &Positions::default(), &mut NoObserver);
     assert!(failed.is_err());
 }
 

@@ -165,7 +165,7 @@ impl<'a> Worker<'a> {
             }
             self.send_due()?;
         }
-        self.settle();
+        self.count_unfinished();
         Ok((self.measured, self.finished_at))
     }
 
@@ -357,11 +357,11 @@ impl<'a> Worker<'a> {
         }
     }
 
-    fn settle(&mut self) {
+    fn count_unfinished(&mut self) {
         let step = self.step();
         for peer in &mut self.peers {
             if let Role::Producer(producer) = &mut peer.role {
-                producer.settle(step, &mut self.measured);
+                producer.count_unfinished(step, &mut self.measured);
             }
         }
     }

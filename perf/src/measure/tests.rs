@@ -20,7 +20,7 @@ fn play(depth_one: &mut Measured, stall: std::ops::Range<u64>) {
     let mut arrivals = Arrivals::new(share, Spacing::Even, 1);
     let mut free_at = 0;
     while arrivals.peek() < WINDOW.end {
-        let intended = arrivals.take();
+        let intended = arrivals.take_due();
         let sent = intended.max(free_at);
         let done = sent + MS;
         let answered = if stall.contains(&done) {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::{Rig, Running, Subject, iggy, kafka, nats};
 use crate::bench::{Target, bench};
 use crate::clock::{Clock, pause};
-use crate::engine::Witness;
+use crate::engine::Observer;
 use crate::environment::Environment;
 use crate::error::BenchError;
 use crate::load::Load;

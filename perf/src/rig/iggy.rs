@@ -20,7 +20,7 @@ use super::drive::DIRECTORY;
 use super::process::{pinned, spawn};
 use super::{Mode, Rig, Running, free_port};
 use crate::clock::{Nanos, nanos};
-use crate::engine::NoWitness;
+use crate::engine::NoObserver;
 use crate::error::BenchError;
 use crate::load::{Codec, Load};
 use crate::process::Accounting;
@@ -279,7 +279,7 @@ impl<'a> Bench<'a> {
                 accounting.watch_client(client.pid());
                 client.finish(limit, accounting)?
             }
-            None => client.finish(limit, &mut NoWitness)?,
+            None => client.finish(limit, &mut NoObserver)?,
         };
         Summary::read(&report, self.actors())
     }

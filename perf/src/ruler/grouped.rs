@@ -122,7 +122,7 @@ impl Server<'_> {
         for event in events {
             match event.data.u64() {
                 LISTENER => self.accept(listener)?,
-                index => self.take(usize::try_from(index).unwrap_or(usize::MAX))?,
+                index => self.read_requests(usize::try_from(index).unwrap_or(usize::MAX))?,
             }
         }
         Ok(())
@@ -149,7 +149,7 @@ impl Server<'_> {
         Ok(())
     }
 
-    fn take(&mut self, index: usize) -> Result<(), BenchError> {
+    fn read_requests(&mut self, index: usize) -> Result<(), BenchError> {
         let Some(connection) = self.connections.get_mut(index) else {
             return Ok(());
         };

@@ -16,7 +16,7 @@ fn connections_take_even_turns() {
     let mut all = Vec::new();
     for connection in 0..4 {
         let mut arrivals = Arrivals::new(share(connection, 4, 1_000.0), Spacing::Even, 7);
-        all.extend((0..25).map(|_| arrivals.take()));
+        all.extend((0..25).map(|_| arrivals.take_due()));
     }
     all.sort_unstable();
     let expected: Vec<u64> = (0..100).map(|index| 1_000 + index * 1_000_000).collect();
@@ -27,10 +27,10 @@ fn connections_take_even_turns() {
 fn taking_late_does_not_move_the_schedule() {
     let mut punctual = Arrivals::new(share(0, 1, 50.0), Spacing::Random, 3);
     let mut late = punctual.clone();
-    let times: Vec<u64> = (0..1_000).map(|_| punctual.take()).collect();
+    let times: Vec<u64> = (0..1_000).map(|_| punctual.take_due()).collect();
     for time in &times {
         assert_eq!(late.peek(), *time, "looking does not take");
-        assert_eq!(late.take(), *time);
+        assert_eq!(late.take_due(), *time);
     }
     assert!(times.is_sorted(), "times never fall");
 }
@@ -38,7 +38,7 @@ fn taking_late_does_not_move_the_schedule() {
 #[test]
 fn random_gaps_keep_the_rate_and_vary() {
     let mut arrivals = Arrivals::new(share(0, 1, 1_000.0), Spacing::Random, 11);
-    let times: Vec<u64> = (0..100_000).map(|_| arrivals.take()).collect();
+    let times: Vec<u64> = (0..100_000).map(|_| arrivals.take_due()).collect();
     let seconds = times.last().unwrap() / 1_000_000_000;
     assert!(
         (97..=103).contains(&seconds),

@@ -147,13 +147,13 @@ impl Fetch {
                 let len = reader.count()?;
                 let records = reader.bytes(len)?;
                 BenchError::check("fetching a partition", error)?;
-                self.take(partition, records, &mut fetched, &mut stamp)?;
+                self.read_batches(partition, records, &mut fetched, &mut stamp)?;
             }
         }
         Ok(fetched)
     }
 
-    fn take(
+    fn read_batches(
         &mut self,
         partition: i32,
         mut records: &[u8],

@@ -135,7 +135,7 @@ pub(super) fn run(args: &Scale) -> Result<(), Failure> {
         if let (Some(path), Some(form)) = (&args.report, form) {
             fs::write(path, form(&steps, args.price)?)?;
         }
-        tell(args, &steps)?;
+        print_results(args, &steps)?;
     }
     measured
 }
@@ -219,7 +219,7 @@ fn climb(
     Ok(())
 }
 
-fn tell(args: &Scale, steps: &[Step]) -> Result<(), Failure> {
+fn print_results(args: &Scale, steps: &[Step]) -> Result<(), Failure> {
     output::read_or_not(match args.remote.output {
         Format::Json => Ok(()),
         Format::Table | Format::Name => output::line(&scale::table(steps, args.price)),

@@ -16,7 +16,7 @@ use super::Recorder;
 fn record(log: impl FnOnce()) -> Vec<api::Event> {
     let recorder = Recorder::default();
     tracing::subscriber::with_default(registry().with(recorder.clone()), log);
-    recorder.take()
+    recorder.take_events()
 }
 
 #[test]

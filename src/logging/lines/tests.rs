@@ -62,8 +62,8 @@ impl Rig {
 #[test]
 fn lines_are_written_in_order_and_whole_however_little_is_taken_at_a_time() {
     let rig = rig();
-    rig.lines.take(b"first\n");
-    rig.lines.take(b"second\n");
+    rig.lines.push_line(b"first\n");
+    rig.lines.push_line(b"second\n");
     rig.orders.send(Ok(2)).unwrap();
     let again = io::ErrorKind::Interrupted.into();
     rig.orders.send(Err(again)).unwrap();
@@ -76,7 +76,7 @@ fn a_reader_that_stands_still_makes_nobody_wait_and_is_told_what_it_missed() {
     let line = vec![b'x'; 1 << 20];
     let fit = WAITING_BYTES_MAX / (line.len() + LINE_BYTES);
     for _ in 0..fit + 3 {
-        rig.lines.take(&line);
+        rig.lines.push_line(&line);
     }
     assert!(!rig.lines.flush(Duration::ZERO), "nothing is read");
     let text = rig.text();
@@ -93,7 +93,7 @@ fn lines_that_fail_are_lost_and_counted_once_there_is_something_that_takes_them(
             .unwrap();
     }
     for line in ["one\n", "two\n", "three\n"] {
-        rig.lines.take(line.as_bytes());
+        rig.lines.push_line(line.as_bytes());
     }
     assert_eq!(rig.text(), "three\n2 lost\n");
 }
@@ -105,8 +105,8 @@ fn a_line_that_was_cut_off_is_ended_before_the_next() {
     rig.orders
         .send(Err(io::ErrorKind::StorageFull.into()))
         .unwrap();
-    rig.lines.take(b"half\n");
-    rig.lines.take(b"whole\n");
+    rig.lines.push_line(b"half\n");
+    rig.lines.push_line(b"whole\n");
     assert_eq!(rig.text(), "ha\nwhole\n1 lost\n");
 }
 
@@ -116,7 +116,7 @@ fn a_loss_that_cannot_be_said_is_said_later() {
     let gone = || Err(io::ErrorKind::BrokenPipe.into());
     rig.orders.send(gone()).unwrap();
     rig.orders.send(gone()).unwrap();
-    rig.lines.take(b"one\n");
+    rig.lines.push_line(b"one\n");
     assert!(
         rig.lines.flush(PATIENCE),
         "the line failed, and so did the loss"

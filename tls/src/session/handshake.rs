@@ -60,7 +60,10 @@ impl Handshake {
     }
 
     /// Consumes received bytes and returns a job if there is work to do.
-    pub(super) fn take(&mut self, received: &mut BytesMut) -> Result<Option<Job>, SessionError> {
+    pub(super) fn take_flight(
+        &mut self,
+        received: &mut BytesMut,
+    ) -> Result<Option<Job>, SessionError> {
         let (Some(first), Some(flight)) = (received.first(), &mut self.flight) else {
             return Ok(None);
         };

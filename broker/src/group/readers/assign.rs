@@ -39,7 +39,7 @@ impl Assignor {
     }
 
     /// The assignor with this name.
-    pub(super) fn find(name: &str) -> Option<Self> {
+    pub(super) fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|one| one.name() == name)
     }
 

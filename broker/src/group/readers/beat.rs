@@ -51,7 +51,7 @@ fn check_beat(beat: &mut Beat) -> Result<(), GroupError> {
         return Err(GroupError::UnknownMember);
     }
     if let Some(name) = &beat.assignor {
-        Assignor::find(name).ok_or(GroupError::UnsupportedAssignor)?;
+        Assignor::from_name(name).ok_or(GroupError::UnsupportedAssignor)?;
     }
     if let Some(text) = beat.pattern.as_deref().filter(|text| !text.is_empty()) {
         pattern::compile(text)?;
@@ -78,10 +78,10 @@ impl Groups {
         match found.and_then(|()| group.ok_or(GroupError::NotFound)) {
             Ok(group) => {
                 let effects = &mut self.effects;
-                let result = group.hear(effects, place.now, beat, topics);
+                let result = group.handle_heartbeat(effects, place.now, beat, topics);
                 group.write_readers(effects);
                 group.answer_written(effects, place.origin, GroupReply::Beaten(result));
-                group.settle(effects);
+                group.recount_memory(effects);
             }
             Err(error) => {
                 let refused = GroupReply::Beaten(Err(error));
@@ -92,7 +92,7 @@ impl Groups {
 }
 
 impl Group {
-    fn hear(
+    fn handle_heartbeat(
         &mut self,
         effects: &mut Effects,
         now: Now,
@@ -105,11 +105,11 @@ impl Group {
                 // refuse.
                 self.check_room(effects, &beat, None)?;
                 self.become_managed(effects, now, topics)?;
-                self.readers.find(&beat)?
+                self.readers.find_sender(&beat)?
             }
             Wish::Stay(_) => {
                 self.check_managed()?;
-                let found = self.readers.find(&beat)?;
+                let found = self.readers.find_sender(&beat)?;
                 self.check_room(effects, &beat, None)?;
                 found
             }
@@ -222,7 +222,7 @@ impl Group {
         let readers = &mut self.readers;
         // Run at most one matching step per pause, however many heartbeats arrive.
         let is_pausing = readers.subscriptions.patterns.next.is_set();
-        if is_pausing || readers.subscriptions.look(now, topics) == Look::Under {
+        if is_pausing || readers.subscriptions.match_topics(now, topics) == Look::Under {
             let next = &mut readers.subscriptions.patterns.next;
             if !is_pausing {
                 let due = now.after(pattern::PAUSE);
@@ -449,7 +449,7 @@ impl Readers {
     ///
     /// # Errors
     /// The member is unknown, has the wrong epoch, or does not own its instance id.
-    fn find(&self, beat: &Beat) -> Result<Found, GroupError> {
+    fn find_sender(&self, beat: &Beat) -> Result<Found, GroupError> {
         if let Wish::Stay(epoch) = beat.wish {
             let id = self.named(&beat.member, beat.instance.as_deref())?;
             let reader = self.members.get(&id).ok_or(GroupError::UnknownMember)?;
@@ -513,7 +513,7 @@ impl Readers {
         take(replace(&mut reader.classic, Some(classic)));
         let timeout = beat.rebalance_timeout_ms;
         take(replace(&mut reader.rebalance_timeout_ms, timeout));
-        let assignor = beat.assignor.map(|name| Assignor::find(&name));
+        let assignor = beat.assignor.map(|name| Assignor::from_name(&name));
         take(replace(&mut reader.assignor, assignor));
         let pattern = beat
             .pattern

@@ -165,7 +165,12 @@ impl Patterns {
     }
 
     /// Compares the next names with the expressions, if that is due.
-    pub(super) fn look(&mut self, now: Instant, topics: &dyn Topics, names: &mut Names) -> Look {
+    pub(super) fn match_topics(
+        &mut self,
+        now: Instant,
+        topics: &dyn Topics,
+        names: &mut Names,
+    ) -> Look {
         self.look_for(now, topics, names, &mut Work::default())
     }
 

@@ -140,7 +140,7 @@ impl Standing {
             step.given_up = given_up.map(|(one, _)| one).collect();
         }
         if self.revoking.is_empty() {
-            step.taken = self.take(goal, is_free);
+            step.taken = self.take_free_partitions(goal, is_free);
         } else {
             self.progress = Progress::Revoking;
         }
@@ -160,7 +160,7 @@ impl Standing {
     }
 
     /// Moves to the goal's epoch, takes the free target partitions and returns them.
-    fn take(
+    fn take_free_partitions(
         &mut self,
         goal: &Goal<'_>,
         is_free: impl Fn(&TopicPartition) -> bool,

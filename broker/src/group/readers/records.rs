@@ -329,7 +329,7 @@ fn read_member(fields: &mut Fields<'_>) -> Option<Reader> {
     reader.pattern = fields.optional_text()?.filter(|text| !text.is_empty());
     reader.rebalance_timeout_ms = u32::try_from(fields.i32()?).unwrap_or(0);
     let assignor = fields.optional_text()?;
-    reader.assignor = assignor.and_then(|name| super::Assignor::find(&name));
+    reader.assignor = assignor.and_then(|name| super::Assignor::from_name(&name));
     let mut classic = Some(None);
     fields.tags(|tag, bytes| {
         if tag == FIRST_TAG {
@@ -363,7 +363,7 @@ fn read_classic(bytes: &[u8]) -> Option<Option<ClassicReader>> {
 fn read_standing(fields: &mut Fields<'_>) -> Option<Standing> {
     let epoch = fields.i32()?;
     let previous = fields.i32()?;
-    let progress = match fields.take(1)? {
+    let progress = match fields.take_bytes(1)? {
         [1] => Progress::Revoking,
         [2] => Progress::Waiting,
         _ => Progress::Stable,
@@ -388,7 +388,7 @@ fn read_standing(fields: &mut Fields<'_>) -> Option<Standing> {
 fn read_held(fields: &mut Fields<'_>) -> Option<Held> {
     let mut held = Held::new();
     for _ in 0..fields.count()? {
-        let topic = TopicId::from_bytes(fields.take(16)?.try_into().ok()?);
+        let topic = TopicId::from_bytes(fields.take_bytes(16)?.try_into().ok()?);
         let mut partitions = Vec::new();
         for _ in 0..fields.count()? {
             let partition = PartitionId::new(u32::try_from(fields.i32()?).ok()?);

@@ -163,8 +163,8 @@ impl Subscriptions {
     }
 
     /// Compares the next names with the expressions, if that is due.
-    pub(super) fn look(&mut self, now: Instant, topics: &dyn Topics) -> Look {
-        self.patterns.look(now, topics, &mut self.names)
+    pub(super) fn match_topics(&mut self, now: Instant, topics: &dyn Topics) -> Look {
+        self.patterns.match_topics(now, topics, &mut self.names)
     }
 
     /// Resolves the subscriptions again. Returns whether the result changed.

@@ -56,7 +56,7 @@ impl<'a> Turn<'a> {
 }
 
 impl Streams {
-    pub(super) fn hear(
+    pub(super) fn handle_heartbeat(
         &mut self,
         turn: &mut Turn<'_>,
         mut beat: StreamsBeat,

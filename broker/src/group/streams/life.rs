@@ -42,7 +42,7 @@ impl Groups {
                 let result = group.hear_thread(&mut turn, beat).map(Box::new);
                 group.write_readers(effects);
                 group.answer_written(effects, place.origin, GroupReply::StreamsBeaten(result));
-                group.settle(effects);
+                group.recount_memory(effects);
             }
             Err(refused) => effects.reply(place.origin, GroupReply::StreamsBeaten(Err(refused))),
         }
@@ -73,7 +73,7 @@ impl Group {
         beat: StreamsBeat,
     ) -> Result<StreamsBeaten, StreamsRefused> {
         if let Some(streams) = &mut self.streams {
-            let answer = streams.hear(turn, beat)?;
+            let answer = streams.handle_heartbeat(turn, beat)?;
             self.since = turn.now.wall;
             return Ok(answer);
         }
@@ -85,7 +85,7 @@ impl Group {
                     return Err(GroupError::Full.into());
                 }
                 // The group changes only for a member that is admitted.
-                let answer = streams.hear(turn, beat)?;
+                let answer = streams.handle_heartbeat(turn, beat)?;
                 streams.changed.extend(Piece::OF_GROUP);
                 self.readers.remember([Part::Classic]);
                 self.become_streams(turn.effects, turn.now, streams);

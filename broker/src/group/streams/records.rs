@@ -349,7 +349,7 @@ fn read_member(fields: &mut Fields<'_>) -> Option<Value> {
     };
     let topology_epoch = fields.i32()?;
     profile.process = Some(fields.text()?.into());
-    if fields.take(1)? == [1] {
+    if fields.take_bytes(1)? == [1] {
         let (host, port) = structure(fields, |fields| Some((fields.text()?, read_u16(fields)?)))?;
         profile.endpoint = Some(Endpoint { host, port });
     }
@@ -363,7 +363,7 @@ fn read_standing(fields: &mut Fields<'_>) -> Option<Standing> {
         presence: epoch.map_or(Presence::Away, |_| Presence::Here),
         epoch: epoch.unwrap_or_default(),
         previous: generation(fields.i32()?).unwrap_or_default(),
-        progress: match fields.take(1)? {
+        progress: match fields.take_bytes(1)? {
             [1] => Progress::Stable,
             [2] => Progress::Revoking,
             _ => Progress::Waiting,

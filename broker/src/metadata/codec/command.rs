@@ -127,7 +127,7 @@ pub fn decode_command(bytes: &[u8]) -> Result<Option<MetadataCommand>, DecodeErr
         CREATE_PARTITIONS => MetadataCommand::CreatePartitions(take_list(body, 12, take_added)?),
         ALTER_CONFIGS => MetadataCommand::AlterConfigs(take_list(body, 6, take_change)?),
         ALLOCATE_PRODUCER_IDS => MetadataCommand::AllocateProducerIds(BrokerId::new(body.u32()?)),
-        ALTER_QUOTAS => MetadataCommand::AlterQuotas(take_list(body, 7, quotas::take)?),
+        ALTER_QUOTAS => MetadataCommand::AlterQuotas(take_list(body, 7, quotas::take_setting)?),
         CREATE_TOKEN => MetadataCommand::CreateToken(Box::new(take_token(body)?)),
         REVOKE_TOKEN => MetadataCommand::RevokeToken(take_name(body)?),
         ALTER_USERS => MetadataCommand::AlterUsers(take_list(body, 7, take_user_change)?),
@@ -186,7 +186,9 @@ fn put_command(out: &mut Writer, command: &MetadataCommand) {
             });
         }
         MetadataCommand::AlterQuotas(settings) => {
-            out.record(ALTER_QUOTAS, |out| put_list(out, settings, quotas::put));
+            out.record(ALTER_QUOTAS, |out| {
+                put_list(out, settings, quotas::put_setting)
+            });
         }
         MetadataCommand::CreateToken(token) => {
             out.record(CREATE_TOKEN, |out| put_token(out, token))

@@ -12,7 +12,7 @@ use super::super::quotas::{ENTITY_BYTES_MAX, QuotaSetting};
 use super::{put_list, take_list};
 
 /// Writes quotas to be set, or removed, of one entity.
-pub(super) fn put(out: &mut Writer, setting: &QuotaSetting) {
+pub(super) fn put_setting(out: &mut Writer, setting: &QuotaSetting) {
     match &setting.entity {
         QuotaEntity::User(user) => put_whom(out.u8(0), user),
         QuotaEntity::Client { user, client_id } => {
@@ -29,8 +29,8 @@ pub(super) fn put(out: &mut Writer, setting: &QuotaSetting) {
     });
 }
 
-/// Reads what [`put`] wrote.
-pub(super) fn take(from: &mut Reader<'_>) -> Result<QuotaSetting, DecodeError> {
+/// Reads what [`put_setting`] wrote.
+pub(super) fn take_setting(from: &mut Reader<'_>) -> Result<QuotaSetting, DecodeError> {
     let entity = match from.u8()? {
         0 => QuotaEntity::User(take_whom(from)?),
         1 => QuotaEntity::Client {

@@ -118,7 +118,7 @@ pub fn encode_image(image: &Image) -> Bytes {
     }
     records += access::put_records(&mut out, image);
     for setting in image.quotas.settings() {
-        out.record(QUOTAS, |out| quotas::put(out, &setting));
+        out.record(QUOTAS, |out| quotas::put_setting(out, &setting));
         records += 1;
     }
     records += put_logins(&mut out, image);
@@ -365,7 +365,7 @@ fn take_tombstones(from: &mut Reader<'_>, image: &mut Image) -> Result<(), Decod
 }
 
 fn take_quotas(from: &mut Reader<'_>, image: &mut Image) -> Result<(), DecodeError> {
-    let setting = quotas::take(from)?;
+    let setting = quotas::take_setting(from)?;
     let is_new = image.quotas.get(&setting.entity).is_none();
     let is_whole = setting.values.iter().all(|(_, rate)| rate.is_some());
     let is_set = image.quotas.set(&setting).is_ok_and(|changed| changed);

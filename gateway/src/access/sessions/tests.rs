@@ -19,7 +19,7 @@ fn a_user_with_too_many_sessions_loses_only_their_own_oldest() {
     for number in 1..=last {
         sessions.open(key(number), "bert".into(), ()).unwrap();
     }
-    let closed = (0..=last).filter(|number| sessions.find(&key(*number)).is_none());
+    let closed = (0..=last).filter(|number| sessions.find_login(&key(*number)).is_none());
     assert_eq!(closed.collect::<Vec<_>>(), [1, 2]);
 }
 

@@ -250,7 +250,7 @@ impl LongPoll {
     }
 
     // Whether the answer brought records.
-    fn take(&mut self, place: usize, result: Result<Fetched, ReadError>) -> Option<u64> {
+    fn record_reply(&mut self, place: usize, result: Result<Fetched, ReadError>) -> Option<u64> {
         let part = self.parts.get_mut(place)?;
         let reserved = part.reserved.take()?;
         self.reserved -= reserved;
@@ -398,7 +398,7 @@ impl Gather for LongPoll {
             return Err(call.unexpected());
         };
         let place = usize::try_from(index).unwrap_or(usize::MAX);
-        let Some(bytes) = self.take(place, result) else {
+        let Some(bytes) = self.record_reply(place, result) else {
             return Err(call.unexpected());
         };
         self.advance(call, place, bytes)

@@ -156,7 +156,7 @@ impl Sessions {
         for topic in topics {
             let before = told.len();
             for answer in answers.by_ref().take(topic.partitions) {
-                let is_news = session.tell(&topic.label, &answer);
+                let is_news = session.record_answer(&topic.label, &answer);
                 if is_news || matches!(turn, Turn::First(_)) {
                     told.push(answer);
                 }
@@ -215,7 +215,7 @@ impl Session {
     }
 
     /// Records a partition's answer. Returns whether it must be sent.
-    fn tell(&mut self, label: &TopicLabel, answer: &PartitionAnswer) -> bool {
+    fn record_answer(&mut self, label: &TopicLabel, answer: &PartitionAnswer) -> bool {
         let Some(part) = self.parts.get_mut(&(label.clone(), answer.index)) else {
             return true;
         };

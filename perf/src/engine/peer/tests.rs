@@ -50,7 +50,7 @@ fn what_fell_due_while_the_generator_slept_over_the_end_is_sent() {
         .last_call(&mut link, at(10_050_000), &mut measured)
         .unwrap();
     assert_eq!(measured.sent_all, 10, "and nothing of after the window");
-    producer.settle(at(10_050_000), &mut measured);
+    producer.count_unfinished(at(10_050_000), &mut measured);
     assert_eq!((measured.unsent, measured.unanswered), (0, 10));
 }
 
@@ -64,7 +64,7 @@ fn what_a_full_pipeline_kept_back_stays_unsent() {
     producer
         .last_call(&mut link, at(10_050_000), &mut measured)
         .unwrap();
-    producer.settle(at(10_050_000), &mut measured);
+    producer.count_unfinished(at(10_050_000), &mut measured);
     assert_eq!(measured.sent_all, 4);
     assert_eq!((measured.unsent, measured.unanswered), (6, 4));
 }

@@ -16,7 +16,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::clock::{Clock, Nanos};
-use crate::engine::Witness;
+use crate::engine::Observer;
 use crate::error::BenchError;
 use crate::rig::until;
 
@@ -94,11 +94,11 @@ impl Client {
         self.child.id()
     }
 
-    /// Waits until it ends, tells `witness` of the edges of its window, and gives its report.
+    /// Waits until it ends, tells `observer` of the edges of its window, and gives its report.
     pub(super) fn finish(
         mut self,
         limit_ns: Nanos,
-        witness: &mut impl Witness,
+        observer: &mut impl Observer,
     ) -> Result<String, BenchError> {
         let clock = Clock::start();
         let mut has_begun = false;
@@ -114,10 +114,10 @@ impl Client {
             match mark(&line) {
                 Some(Mark::Begins) if !has_begun => {
                     has_begun = true;
-                    witness.window_begins();
+                    observer.window_begins();
                 }
                 // The last one to end ends the window.
-                Some(Mark::Ends) if has_begun => witness.window_ends(),
+                Some(Mark::Ends) if has_begun => observer.window_ends(),
                 Some(Mark::Begins | Mark::Ends) | None => {}
             }
             if self.last.len() == LAST_LINES {

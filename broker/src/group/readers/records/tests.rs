@@ -20,7 +20,7 @@ fn reader() -> Reader {
         rebalance_timeout_ms: 300_000,
         topics: BTreeSet::from(["orders".to_owned()]),
         pattern: Some("o.*".into()),
-        assignor: super::super::Assignor::find("range"),
+        assignor: super::super::Assignor::from_name("range"),
         standing: Standing {
             epoch: five,
             previous: four,

@@ -84,7 +84,7 @@ fn any_topic_may_be_read_until_the_first_look_at_expressions_is_complete() {
     all.add(&names([]), Some("t1"));
     assert!(all.reads("t1"));
     assert!(all.reads("t2"));
-    all.look(Instant::from_nanos(1), &topics);
+    all.match_topics(Instant::from_nanos(1), &topics);
     assert!(all.reads("t1"));
     assert!(!all.reads("t2"));
 }
@@ -119,7 +119,7 @@ fn subscriptions_come_to_what_all_members_together_ask_for() {
                 }
             }
             now = now.after(Duration::from_secs(10));
-            assert_eq!(all.look(now, &topics), Look::Complete);
+            assert_eq!(all.match_topics(now, &topics), Look::Complete);
             all.refresh(&mut found, &topics);
             let found = found.as_ref().unwrap();
             let is_asked = |name: &String, (own, _, prefix, _): &(BTreeSet<String>, _, &str, _)| {

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use super::{Client, Mark, mark};
 use crate::clock::Nanos;
-use crate::engine::Witness;
+use crate::engine::Observer;
 use crate::error::BenchError;
 
 /// Far more than a shell takes.
@@ -17,7 +17,7 @@ struct Edges {
     ended: usize,
 }
 
-impl Witness for Edges {
+impl Observer for Edges {
     fn window_begins(&mut self) {
         self.begun += 1;
     }
@@ -49,7 +49,7 @@ fn the_window_reaches_from_the_first_to_begin_to_the_last_to_end() {
     "#;
     let (report, edges) = run(script, &root.path().join("run"), AMPLE_NS);
     assert_eq!(report.unwrap(), r#"{"a":1}"#);
-    // The witness keeps what it saw at the last end.
+    // The observer keeps what it saw at the last end.
     assert_eq!(edges, Edges { begun: 1, ended: 2 });
 }
 

@@ -4,13 +4,13 @@ import multiprocessing
 import time
 
 
-def serve_witness(address, topic, started, stop, result):
+def serve_bystander(address, topic, started, stop, result):
     """Produces one record at a time with acks=all and reads it back, until `stop`."""
     from confluent_kafka import Consumer, Producer, TopicPartition
 
     producer = Producer({"bootstrap.servers": address, "linger.ms": 0, "acks": "all", "log_level": 0,
                          "message.timeout.ms": 60_000})
-    consumer = Consumer({"bootstrap.servers": address, "group.id": "witness", "enable.auto.commit": False,
+    consumer = Consumer({"bootstrap.servers": address, "group.id": "bystander", "enable.auto.commit": False,
                          "auto.offset.reset": "earliest", "log_level": 0, "fetch.wait.max.ms": 50})
     consumer.assign([TopicPartition(topic, 0, 0)])
     latencies, failures, number, read = [], [], 0, 0
@@ -39,7 +39,7 @@ def serve_witness(address, topic, started, stop, result):
     result.put((latencies, failures))
 
 
-class Witness:
+class Bystander:
     """Runs the well-behaved client in its own process for the length of a `with` block."""
 
     def __init__(self, broker, name):
@@ -47,15 +47,15 @@ class Witness:
         self.name = name
         context = multiprocessing.get_context("spawn")
         self.started, self.stop, self.result = context.Event(), context.Event(), context.Queue()
-        topic = f"witness-{name}"
+        topic = f"bystander-{name}"
         done = broker.cli("topic", "create", topic, "--partitions", "1")
         assert done.returncode == 0, done.stderr
-        self.process = context.Process(target=serve_witness, daemon=True,
+        self.process = context.Process(target=serve_bystander, daemon=True,
                                        args=(broker.address, topic, self.started, self.stop, self.result))
 
     def __enter__(self):
         self.process.start()
-        assert self.started.wait(60), "the witness is not served before the attack"
+        assert self.started.wait(60), "the bystander is not served before the attack"
         return self
 
     def __exit__(self, kind, *_):
@@ -66,7 +66,7 @@ class Witness:
         latencies, failures = self.result.get(timeout=90)
         self.process.join()
         assert not failures, failures[:5]
-        assert latencies, "the witness did nothing"
+        assert latencies, "the bystander did nothing"
         ordered = sorted(latencies)
-        print(f"witness {self.name}: {len(ordered)} records, median {ordered[len(ordered) // 2] * 1e3:.2f} ms, "
+        print(f"bystander {self.name}: {len(ordered)} records, median {ordered[len(ordered) // 2] * 1e3:.2f} ms, "
               f"99 % {ordered[len(ordered) * 99 // 100] * 1e3:.2f} ms, max {ordered[-1] * 1e3:.2f} ms")
