@@ -281,7 +281,7 @@ impl Credentials {
         let Some(authority) = self.authority.as_ref().or(known) else {
             return match &self.identity {
                 Some(_) => Err(
-                    Failure::new(Kind::Usage, "a certificate is shown with TLS only")
+                    Failure::new(Kind::Usage, "a client certificate requires TLS")
                         .fix("name the authority of the brokers, too: --authority FILE"),
                 ),
                 None => Ok(None),
@@ -320,8 +320,11 @@ impl Credentials {
                 Err(Failure::new(Kind::Usage, what)
                     .fix("name the file that has it: --password-file FILE"))
             }
-            (None, Some(_)) => Err(Failure::new(Kind::Usage, "whose password is that?")
-                .fix("name the user: --as NAME")),
+            (None, Some(_)) => Err(Failure::new(
+                Kind::Usage,
+                "the password file needs a user name",
+            )
+            .fix("name the user: --as NAME")),
             (None, None) => Ok(None),
         }
     }

@@ -95,7 +95,7 @@ fn start_with(usual: LevelFilter) -> io::Result<()> {
     }
     std::panic::set_hook(Box::new(report_panic));
     if let Some(why) = misread {
-        tracing::warn!("{LEVELS_VARIABLE} is not understood, `{usual}` holds: {why}");
+        tracing::warn!("{LEVELS_VARIABLE} is not understood, `{usual}` applies: {why}");
     }
     Ok(())
 }

@@ -44,15 +44,15 @@ macro_rules! problems {
 problems! {
     /// A parameter has an invalid value.
     BAD_PARAMETER = "RMQ-1001" 400 "a parameter is not understood",
-        "its value has another form than the one that is expected here",
+        "its value does not have the expected form",
         "docs/http.md lists the parameters of each path with examples";
     /// Nothing is served under that path.
     NO_SUCH_PATH = "RMQ-1002" 404 "there is nothing here",
         "no page, metric or list has this path",
-        "open / for the paths that there are";
+        "open / for the available paths";
     /// The path exists, but not for this method.
     METHOD = "RMQ-1003" 405 "this method is not for this path",
-        "the path is there for other methods",
+        "the path exists, but only for other methods",
         "use one that the Allow header of this answer names";
     /// The body is longer than any request needs.
     BODY_TOO_LARGE = "RMQ-1004" 413 "the body is too large",
@@ -60,15 +60,15 @@ problems! {
         "send the request without a body";
     /// The HTTP port received another protocol.
     NOT_HTTP = "RMQ-1005" 400 "this port speaks HTTP without TLS",
-        "the connection began as another protocol does",
+        "the connection started with another protocol",
         "open http:// addresses here; Kafka clients use the port of kafka-listen";
     /// The first line and the headers are longer than any request needs.
     HEAD_TOO_LARGE = "RMQ-1006" 431 "the headers are too large",
         "the address, the cookies or other headers of the request are longer than this port reads",
-        "leave out what is not needed; browsers send cookies of every program on this host name";
+        "remove unneeded headers; browsers send cookies of every program on this host name";
     /// The body is malformed.
     BAD_BODY = "RMQ-1007" 400 "the body is not understood",
-        "it is no JSON, or a field is missing, misspelt or of another kind",
+        "it is not JSON, or a field is missing, misspelt or of the wrong type",
         "docs/http.md shows the body of each path";
     /// Parts of the request exclude each other.
     CONTRADICTION = "RMQ-1008" 400 "the request contradicts itself",
@@ -81,11 +81,11 @@ problems! {
     /// The topic already exists.
     TOPIC_EXISTS = "RMQ-2002" 409 "the topic exists",
         "names are unique",
-        "use the topic that is there, or another name";
+        "use the existing topic, or another name";
     /// No such topic.
     UNKNOWN_TOPIC = "RMQ-2003" 404 "there is no such topic",
         "it was never created, or was deleted",
-        "GET /v1/topics lists those that there are";
+        "GET /v1/topics lists the existing topics";
     /// The partition count is invalid.
     INVALID_PARTITIONS = "RMQ-2004" 409 "the topic cannot have so many partitions",
         "partitions are added, never removed, and their number has a bound",
@@ -109,18 +109,18 @@ problems! {
     /// The quorum did not commit in time.
     METADATA_TIMED_OUT = "RMQ-2009" 504 "the change was not confirmed in time",
         "the metadata log did not answer; the change may still happen",
-        "look whether it did before trying again";
+        "check whether it happened before trying again";
     /// A bound was reached.
     LIMIT_REACHED = "RMQ-2010" 429 "a limit is reached",
-        "the broker bounds what it keeps in memory",
-        "delete what is not needed, or ask for less at a time";
+        "the broker limits its use of memory",
+        "delete unused resources, or request fewer at a time";
     /// No such partition.
     UNKNOWN_PARTITION = "RMQ-3001" 404 "there is no such partition",
         "the topic has fewer, or does not exist",
         "GET /v1/topics/NAME/partitions lists them";
     /// This broker does not lead the partition now.
     NOT_LEADER = "RMQ-3002" 503 "the partition is not served here now",
-        "it moves, or the broker starts or stops",
+        "it is moving, or the broker is starting or stopping",
         "try again in a moment";
     /// The records are larger than the topic allows.
     TOO_LARGE = "RMQ-3003" 413 "the records are too large",
@@ -128,7 +128,7 @@ problems! {
         "send fewer at a time, or raise max.message.bytes of the topic";
     /// The offset is out of range.
     OUT_OF_RANGE = "RMQ-3004" 404 "there are no records at this offset",
-        "retention went past it, or it was not written yet",
+        "retention has deleted it, or it was not written yet",
         "read from=start, or from an offset between start and end of the partition";
     /// A rule of the topic forbids it.
     REFUSED_RECORD = "RMQ-3005" 400 "the topic does not take these records",
@@ -136,31 +136,31 @@ problems! {
         "GET /v1/topics/NAME/configs shows the rules";
     /// Records that cannot be read.
     DAMAGED = "RMQ-3006" 500 "records are damaged",
-        "the device gave back other bytes than were written",
-        "rapidmq check shows what is affected; read on behind it";
+        "the data on the device differs from the data that was written",
+        "rapidmq check lists the affected records; continue reading after them";
     /// `cleanup.policy` has no `delete`.
     KEEPS_RECORDS = "RMQ-3007" 409 "the topic keeps its records",
         "its cleanup.policy is compact: the newest record of each key stays",
-        "write a record without a value for each key that shall go, or add delete to cleanup.policy";
+        "write a record without a value for each key to delete, or add delete to cleanup.policy";
     /// The coordinator is loading its log.
     GROUP_LOADING = "RMQ-4001" 503 "groups are being read",
         "the broker started a moment ago",
         "try again in a moment";
     /// No such group.
     UNKNOWN_GROUP = "RMQ-4002" 404 "there is no such group",
-        "nobody joined it or committed under this name, or its offsets expired",
-        "GET /v1/groups lists those that there are";
+        "no client joined it or committed under this name, or its offsets expired",
+        "GET /v1/groups lists the existing groups";
     /// The group has members.
     GROUP_HAS_MEMBERS = "RMQ-4003" 409 "the group has members",
-        "they would overwrite the change with what they commit next",
+        "they would overwrite the change with their next commit",
         "stop the consumers of the group first";
     /// Any other group error.
     GROUP_REFUSED = "RMQ-4004" 409 "the group does not take this",
-        "its state or its bounds forbid it",
+        "its state or its limits forbid it",
         "look at the group: GET /v1/groups/NAME";
     /// The disk is full.
     DISK_FULL = "RMQ-5001" 507 "the disk is full",
-        "nothing is taken until space is freed, so that nothing acknowledged is lost",
+        "writes are refused until space is freed, so that nothing acknowledged is lost",
         "shorten the retention of large topics or delete some; /metrics has rapidmq_disk_free_bytes";
     /// The device failed.
     STORAGE = "RMQ-5002" 500 "the storage failed",
@@ -172,8 +172,8 @@ problems! {
         "use the address or localhost, or add the name to http.hosts";
     /// A cross-site request tried to change state.
     FOREIGN_PAGE = "RMQ-6002" 403 "a page of another site may not do this",
-        "a browser sent the request for a page that is not from here",
-        "do it on the broker's own page or with a program that is no browser";
+        "a browser sent the request for a page of another origin",
+        "use the broker's own console, or a client that is not a browser";
     /// The user lacks a right.
     DENIED = "RMQ-6003" 403 "the user may not do this",
         "no role and no ACL allows it, or an ACL denies it",
@@ -197,35 +197,35 @@ problems! {
     /// A user, token or ACL entry does not exist.
     NO_SUCH_ENTRY = "RMQ-6014" 404 "there is no such user, token or entry",
         "it was never created, or it was deleted",
-        "GET /v1/users, /v1/roles, /v1/tokens and /v1/acls list what exists";
+        "GET /v1/users, /v1/roles, /v1/tokens and /v1/acls list the existing ones";
     /// There are no logins, and so no rights.
     SECURITY_DISABLED = "RMQ-6020" 409 "this broker has no logins",
         "rights apply only where clients log in",
         "start the broker with --login";
     /// The broker does not serve yet.
     STARTING = "RMQ-7001" 503 "the broker is starting",
-        "it still reads what the last run left",
-        "try again; /health/startup says how far it is";
+        "it is still recovering its data",
+        "try again; /health/startup shows the progress";
     /// The HTTP connection limit is reached.
     TOO_MANY_CONNECTIONS = "RMQ-7002" 503 "too many HTTP connections",
-        "as many connections are open as this port gives",
-        "close some; one that is idle goes by itself after ten seconds";
+        "the connection limit of this port is reached",
+        "close some; idle connections are closed after ten seconds";
     /// The cores have enough to do.
     BUSY = "RMQ-7003" 503 "the broker is busy",
-        "as many requests wait as it keeps room for",
+        "the limit of waiting requests is reached",
         "try again in a moment";
     /// A core did not answer.
     NO_ANSWER = "RMQ-7004" 504 "a core did not answer in time",
-        "it waits for a device or has no CPU time; what was asked may still happen",
+        "it waits for a device or has no CPU time; the request may still take effect",
         "look at /health/ready, then try again";
     /// No such change.
     NO_SUCH_CHANGE = "RMQ-7005" 404 "there is no such change",
-        "the newest hundred since the start are remembered",
+        "only the last hundred changes since the start are kept",
         "GET /v1/changes lists them";
     /// The change cannot be undone.
     NO_UNDO = "RMQ-7006" 409 "the change cannot be taken back",
-        "it has no way back, was taken back already, or its time is over",
-        "change it again to what it was, if that is possible";
+        "it is irreversible, was already undone, or is too old",
+        "restore the previous value with a new change, if possible";
     /// No such rule or sink.
     NO_SUCH_RULE = "RMQ-7007" 404 "there is no such rule or sink",
         "it was never written, or was deleted",
@@ -241,7 +241,7 @@ problems! {
     /// Two at a time would measure each other.
     BENCHMARK_RUNS = "RMQ-7010" 409 "a benchmark runs",
         "two at a time would measure each other",
-        "wait for its end, or stop it";
+        "wait for it to finish, or stop it";
     /// The broker has no credentials of its own to give to a load generator.
     BENCHMARK_SECURED = "RMQ-7011" 409 "a secured broker cannot measure itself",
         "the load generator is a Kafka client and needs credentials of its own",

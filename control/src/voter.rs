@@ -189,7 +189,7 @@ impl Voter {
         if let Some(left) = self.write(writes).await? {
             tracing::error!(
                 cause = %left.cause,
-                "no room for the metadata log: changes of metadata are refused until there is"
+                "no room for the metadata log: metadata changes are refused until space is freed"
             );
             self.stuck = Some(left.before(ready));
             return Ok(());
@@ -233,7 +233,7 @@ impl Voter {
     /// Without room it waits: the log goes on, as long as there is room for that.
     async fn write_snapshot(&mut self, writes: Vec<Write>) -> Result<(), Fatal> {
         if let Some(left) = self.write(writes).await? {
-            tracing::warn!(cause = %left.cause, "no room for a snapshot of the metadata: tried again later");
+            tracing::warn!(cause = %left.cause, "no room for a snapshot of the metadata: it will be retried");
             self.stuck_snapshot = Some(left);
             return Ok(());
         }
@@ -256,7 +256,7 @@ impl Voter {
             return Ok(done);
         }
         tracing::warn!(
-            "the disk stalls: a write of the metadata log does not come back; check the device"
+            "the disk stalls: a write of the metadata log has not completed; check the device"
         );
         let rest = self.stall_fence.saturating_sub(warning);
         let Some(done) = work.wait(rest).await else {
@@ -266,7 +266,7 @@ impl Voter {
             );
             return Err(fatal(what));
         };
-        tracing::info!("the disk goes on");
+        tracing::info!("the disk has recovered");
         Ok(done)
     }
 

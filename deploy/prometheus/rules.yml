@@ -9,7 +9,7 @@ groups:
           severity: critical
         annotations:
           summary: "The broker has been starting or stopping for five minutes."
-          fix: "Open /health/startup: it says how far it is."
+          fix: "Open /health/startup: it shows the progress."
       - alert: RapidmqDiskFullSoon
         expr: "predict_linear(rapidmq_disk_free_bytes[6h], 3 * 86400) < 0 and rapidmq_disk_level > 0"
         for: 30m
@@ -24,15 +24,15 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The disk is full: nothing is taken until space is freed."
-          fix: "Delete a topic that nobody needs, or shorten its retention: space comes back within seconds."
+          summary: "The disk is full: writes are refused until space is freed."
+          fix: "Delete an unused topic, or shorten its retention: space comes back within seconds."
       - alert: RapidmqCoreLate
         expr: "rapidmq_core_late_seconds > 2"
         for: 0m
         labels:
           severity: critical
         annotations:
-          summary: "Core {{ $labels.core }} stands still."
+          summary: "Core {{ $labels.core }} is stalled."
           fix: "Look at the device and at CPU limits: a core waits for one of them."
       - alert: RapidmqDeviceSlow
         expr: "histogram_quantile(0.99, sum by (le, instance) (rate(rapidmq_device_write_seconds_bucket[5m]))) > 0.1"
@@ -49,7 +49,7 @@ groups:
           severity: warning
         annotations:
           summary: "Group {{ $labels.group }} falls further behind in {{ $labels.topic }}."
-          fix: "Look whether its consumers run, and add some if they do: /v1/groups/NAME"
+          fix: "Check whether its consumers run, and add some if they do: /v1/groups/NAME"
       - alert: RapidmqConnectionsRefused
         expr: "increase(rapidmq_connections_refused_total[5m]) > 0"
         for: 5m

@@ -99,7 +99,7 @@ async fn restore(desk: &Desk) {
     match kept.map(|text| serde_json::from_str(&text)) {
         Some(Ok(kept)) => *desk.alerts.kept.borrow_mut() = kept,
         Some(Err(error)) => {
-            tracing::warn!(%error, "alert rules and sinks cannot be read; those that are built in hold");
+            tracing::warn!(%error, "alert rules and sinks cannot be read; only the built-in rules apply");
         }
         None => {}
     }

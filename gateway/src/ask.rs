@@ -73,6 +73,6 @@ impl Ask {
 
     /// The error for a reply of the wrong kind, which is a bug.
     pub(crate) fn no_answer() -> Problem {
-        Problem::new(NO_ANSWER, "a core gave an answer of another kind")
+        Problem::new(NO_ANSWER, "a core sent a reply of the wrong kind")
     }
 }

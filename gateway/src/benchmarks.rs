@@ -69,7 +69,10 @@ impl Asked {
         const PATTERNS: [&str; 5] = ["steady", "pipeline", "batches", "delivery", "fan-out"];
         let stranger = |name: &&String| !PATTERNS.contains(&name.as_str());
         let wrong = if let Some(name) = self.patterns.iter().find(stranger) {
-            format!("`{name}` is no pattern; there are {}", PATTERNS.join(", "))
+            format!(
+                "`{name}` is not a pattern; use one of {}",
+                PATTERNS.join(", ")
+            )
         } else if !(is_choice(&self.patterns)
             && is_choice(&self.record_bytes)
             && is_choice(&self.connections))
@@ -237,7 +240,8 @@ pub(crate) async fn start(ask: Ask) -> Result<Answer, Problem> {
         ));
     }
     let serving = desk.state.serving();
-    let serving = serving.ok_or_else(|| Problem::new(STARTING, "no load can be taken yet"))?;
+    let serving =
+        serving.ok_or_else(|| Problem::new(STARTING, "the broker cannot take load yet"))?;
     let process = desk
         .operator
         .measure(&serving.kafka.to_string(), &asked.arguments());
@@ -351,7 +355,7 @@ async fn remove_topic(desk: &Rc<Desk>) {
     if let Err(problem) = removed {
         tracing::warn!(
             topic = TOPIC,
-            "a benchmark's topic stays: {}",
+            "a benchmark's topic was not removed: {}",
             problem.detail
         );
     }
@@ -380,7 +384,7 @@ pub(crate) fn read(ask: &Ask) -> Result<Answer, Problem> {
     let price = match ask.query.get("price").map(str::parse::<f64>) {
         None => None,
         Some(Ok(price)) if price.is_finite() && price >= 0.0 => Some(price),
-        Some(_) => return Err(Problem::new(BAD_PARAMETER, "price is no number")),
+        Some(_) => return Err(Problem::new(BAD_PARAMETER, "price is not a number")),
     };
     let report = |form| ask.desk.operator.report(&run.lines.borrow(), price, form);
     let (form, text, name) = match ask.query.get("as") {

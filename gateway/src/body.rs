@@ -77,7 +77,7 @@ pub(crate) async fn read(
     room.grow_to(announced)?;
     let read = timeout(BODY_TIME_MAX, gather(incoming, &mut room)).await;
     let body = read.unwrap_or_else(|_| {
-        let detail = format!("it did not come within {BODY_TIME_MAX:?}");
+        let detail = format!("it did not arrive within {BODY_TIME_MAX:?}");
         Err(Problem::new(BAD_BODY, detail))
     })?;
     let body = match encoding {
@@ -226,7 +226,7 @@ impl Lines {
         let frame = match is_open {
             false => frame.await,
             true => timeout(BODY_TIME_MAX, frame).await.map_err(|_| {
-                let detail = format!("the rest of a line did not come within {BODY_TIME_MAX:?}");
+                let detail = format!("the rest of a line did not arrive within {BODY_TIME_MAX:?}");
                 Problem::new(BAD_BODY, detail)
             })?,
         };
@@ -280,7 +280,7 @@ impl<'de> Deserialize<'de> for Whole {
             .or_else(|| number.as_f64().and_then(of_real));
         whole
             .map(Self)
-            .ok_or_else(|| D::Error::custom(format!("{number} is no whole number from 0 on")))
+            .ok_or_else(|| D::Error::custom(format!("{number} is not a non-negative whole number")))
     }
 }
 

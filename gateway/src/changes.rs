@@ -204,22 +204,22 @@ pub(crate) fn list(ask: &Ask) -> Answer {
 /// There is no such change, or it can no longer be undone.
 pub(crate) async fn undo(ask: Ask) -> Result<Answer, Problem> {
     let number = ask.name(0).parse().map_err(|_| {
-        let detail = format!("`{}` is no number of a change", ask.name(0));
+        let detail = format!("`{}` is not a change number", ask.name(0));
         Problem::new(BAD_PARAMETER, detail)
     })?;
     let changes = &ask.desk.changes;
     let change = changes.find_change(number, &ask.visitor)?;
     let refuse = |why: &str| Problem::new(NO_UNDO, format!("change {number} {why}"));
     if change.state == State::Undone {
-        return Err(refuse("was taken back already"));
+        return Err(refuse("was already undone"));
     }
     if clock::wall_ms() >= change.until_ms {
-        return Err(refuse("is too long ago"));
+        return Err(refuse("is too old"));
     }
     // Of two concurrent requests, only one undoes the change.
     changes.set(number, State::Undone);
     let undone = match change.undo {
-        Undo::Never => Err(refuse("has no way back")),
+        Undo::Never => Err(refuse("is irreversible")),
         Undo::Offsets { group, before } => {
             offsets::restore(&*ask.visitor.cores()?, &group, before).await
         }
@@ -240,7 +240,7 @@ pub(crate) async fn undo(ask: Ask) -> Result<Answer, Problem> {
         AuditResult::Allowed,
         format!("change:{}", change.what),
     );
-    tracing::info!(change = number, "taken back over HTTP: {}", change.what);
+    tracing::info!(change = number, "undone over HTTP: {}", change.what);
     changes
         .find_change(number, &ask.visitor)
         .map(|change| Answer::json(&change.json()))

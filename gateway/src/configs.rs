@@ -130,7 +130,7 @@ pub(crate) async fn prepare(
         let shown = json!(entry.and_then(|entry| entry.value.as_ref()));
         let effect = match value {
             Value::Null => "goes back to the default",
-            _ => "holds from now on",
+            _ => "takes effect at once",
         };
         steps.push(step(name, &shown, &json!(setting(value)), effect));
         let own = match resource {
@@ -189,7 +189,7 @@ pub(crate) async fn alter(ask: Ask) -> Result<Answer, Problem> {
     let fixed = ask.desk.operator.settings();
     if let Some(key) = fixed.iter().find(|key| wanted.contains_key(&key.name)) {
         let detail = format!(
-            "{} holds until the next start; set it in the configuration file",
+            "{} cannot change while the broker runs; set it in the configuration file",
             key.name
         );
         return Err(Problem::new(INVALID_CONFIG, detail));

@@ -92,7 +92,7 @@ pub(crate) async fn converse(stream: TcpStream, peer: &Rc<Peer>, begun: &Begun) 
         return;
     }
     if timeout(STOP_TIME_MAX, connection).await.is_err() {
-        tracing::info!("an HTTP request that had begun is broken off by the stop");
+        tracing::info!("the stop interrupted a running HTTP request");
     }
 }
 

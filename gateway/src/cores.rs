@@ -126,7 +126,7 @@ impl Cores {
             return Err(Problem::new(BUSY, "too many readers wait for records"));
         }
         if !self.try_submit(caller, number, command) {
-            return Err(Problem::new(BUSY, "the cores take no more questions now"));
+            return Err(Problem::new(BUSY, "the cores accept no more commands now"));
         }
         let (asker, answer) = oneshot::channel();
         self.link.waiting.borrow_mut().insert(number, asker);
@@ -142,7 +142,7 @@ impl Cores {
         match timeout(patience, answer).await {
             Ok(Ok(reply)) => Ok(reply),
             Ok(Err(_)) | Err(_) => {
-                let detail = format!("core {} said nothing for {patience:?}", caller.shard);
+                let detail = format!("core {} did not answer within {patience:?}", caller.shard);
                 Err(Problem::new(NO_ANSWER, detail))
             }
         }

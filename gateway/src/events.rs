@@ -60,7 +60,7 @@ impl Wanted {
                 let names = Level::ALL.map(Level::name).join(", ");
                 Problem::new(
                     BAD_PARAMETER,
-                    format!("`{name}` is no level; there are {names}"),
+                    format!("`{name}` is not a level; use one of {names}"),
                 )
             })?,
         };
@@ -68,7 +68,7 @@ impl Wanted {
             None => i64::MIN,
             Some(text) => moment_ms(text, now_ms).ok_or_else(|| {
                 let forms = "write -5m for five minutes ago, or a time in UTC as 2026-11-21T10:00";
-                Problem::new(BAD_PARAMETER, format!("`{text}` is no time; {forms}"))
+                Problem::new(BAD_PARAMETER, format!("`{text}` is not a time; {forms}"))
             })?,
         };
         Ok(Self { least, since_ms })

@@ -358,7 +358,7 @@ pub(crate) async fn delete(ask: Ask) -> Result<Answer, Problem> {
             "what": format!("group {group}"),
             "before": { "committed_partitions": commits.len() },
             "after": null,
-            "effect": "forgets its place in every topic; a consumer of this name begins anew",
+            "effect": "deletes its offsets in every topic; a consumer of this group starts afresh",
         });
         return Ok(plan(&[step]));
     }
@@ -401,14 +401,14 @@ pub(crate) async fn forget_topic(ask: Ask) -> Result<Answer, Problem> {
     let tables = ask.visitor.tables_now().await?;
     let before = committed(&known(&tables, &group)?.commits, Some(&topic));
     if before.is_empty() {
-        let detail = format!("group `{group}` has no place in `{topic}`");
+        let detail = format!("group `{group}` has no offsets in `{topic}`");
         return Err(Problem::new(UNKNOWN_TOPIC, detail));
     }
     let step = json!({
         "what": format!("group {group} in topic {topic}"),
         "before": { "committed_partitions": before.len() },
         "after": null,
-        "effect": "forgets its place; a consumer of this group that reads the topic again begins anew",
+        "effect": "deletes its offsets; a consumer of this group that reads the topic again starts afresh",
     });
     if is_dry_run(&ask.query)? {
         return Ok(plan(&[step]));

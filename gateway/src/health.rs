@@ -105,7 +105,7 @@ fn started(state: &State) -> Check {
         name: "start",
         is_ok: state.serving().is_some(),
         found,
-        fix: "wait: it goes on by itself; the log says what it does",
+        fix: "wait for the start to finish; the log shows its progress",
     }
 }
 

@@ -88,7 +88,7 @@ impl<T> List<'_, T> {
             let known: Vec<_> = self.columns.iter().map(|(own, _)| *own).collect();
             let known = known.join(", ");
             let detail = format!(
-                "`{name}` cannot be sorted by; name, {known} can, `-` before it turns the order round"
+                "cannot sort by `{name}`; use name, {known}, with a leading `-` for descending order"
             );
             return Err(Problem::new(BAD_PARAMETER, detail));
         };
@@ -110,7 +110,7 @@ pub(crate) fn number(query: &Query, name: &str) -> Result<Option<usize>, Problem
     };
     let number = text.parse().ok().filter(|number| *number <= NUMBER_MAX);
     let number = number.ok_or_else(|| {
-        let detail = format!("{name} is `{text}`, which is no whole number up to {NUMBER_MAX}");
+        let detail = format!("{name} is `{text}`, which is not a whole number up to {NUMBER_MAX}");
         Problem::new(BAD_PARAMETER, detail)
     })?;
     Ok(Some(number))

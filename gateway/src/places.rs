@@ -24,7 +24,10 @@ pub(crate) fn parse(text: &str) -> Result<Position, Problem> {
     let after_start = text.strip_prefix(' ').map(|rest| format!("+{rest}"));
     let text = after_start.as_deref().unwrap_or(text);
     Position::parse(text, clock::wall_ms()).ok_or_else(|| {
-        let detail = format!("`{text}` is no place in a topic; use {}", Position::FORMS);
+        let detail = format!(
+            "`{text}` is not a position in a topic; use {}",
+            Position::FORMS
+        );
         Problem::new(BAD_PARAMETER, detail)
     })
 }

@@ -22,7 +22,7 @@ impl Query {
         let pairs = parts.map(|part| {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
             let pair = decode(name).zip(decode(value));
-            pair.ok_or_else(|| Problem::new(BAD_PARAMETER, format!("`{part}` is no text in UTF-8")))
+            pair.ok_or_else(|| Problem::new(BAD_PARAMETER, format!("`{part}` is not valid UTF-8")))
         });
         let pairs: Vec<_> = pairs.collect::<Result<_, _>>()?;
         match pairs

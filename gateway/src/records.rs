@@ -47,13 +47,13 @@ pub(crate) fn check(filter: &str, cursor: &str, value: &[u8]) {
     }
     for form in [Form::Data, Form::Text] {
         let shown = value::show(Some(value), form);
-        assert!(!shown.contains('\n'), "what is shown is one line");
+        assert!(!shown.contains('\n'), "a displayed value is one line");
         let shown = RawValue::from_string(shown).ok();
         let read = shown.and_then(|shown| value::bytes(&shown).ok());
         assert_eq!(
             read,
             Some(Some(value.to_vec())),
-            "what is shown can be written again"
+            "a displayed value can be written again"
         );
     }
 }

@@ -126,7 +126,7 @@ pub(crate) fn open<B>(
         .and_then(|value| value.to_str().ok());
     let is_named = named.is_some_and(|all| all.split(',').any(|one| one.trim() == PROTOCOL));
     if visitor.desk.sockets.available_permits() == 0 {
-        return Err(Problem::new(BUSY, "as many sockets are open as may"));
+        return Err(Problem::new(BUSY, "the limit of open sockets is reached"));
     }
     let claim = visitor
         .share

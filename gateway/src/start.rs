@@ -168,7 +168,7 @@ fn run(
     // On Linux this affects only the calling thread. If it is refused, the priority stays
     // unchanged.
     if let Err(error) = rustix::process::setpriority_process(None, NICE) {
-        tracing::debug!(%error, "the HTTP thread keeps the usual rank");
+        tracing::debug!(%error, "the HTTP thread keeps the default priority");
     }
     let desk = Rc::new(desk);
     LocalSet::new().block_on(runtime, server::serve(listener, desk, left, is_idle));

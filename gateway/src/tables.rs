@@ -98,7 +98,7 @@ impl Kept {
         made.unwrap_or_else(|_| {
             Err(Problem::new(
                 NO_ANSWER,
-                "the survey of the cores was given up",
+                "the survey of the cores was cancelled",
             ))
         })
     }

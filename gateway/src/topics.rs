@@ -298,7 +298,7 @@ pub(crate) async fn delete(ask: Ask) -> Result<Answer, Problem> {
         let row = Row::of(view, &tables, readers.as_ref());
         let groups = row.groups.map_or_else(
             || "; which groups read it is not known now".to_owned(),
-            |groups| format!("; {groups} groups lose their place in it"),
+            |groups| format!("; {groups} groups lose their offsets in it"),
         );
         let effect = format!(
             "deletes {} records in {} partitions for good{groups}",
@@ -348,7 +348,7 @@ pub(crate) async fn alter(ask: Ask) -> Result<Answer, Problem> {
     if let Some(count) = partitions {
         add_partitions(&cores, (&view.name, count, true)).await?;
         let before = json!(view.partitions.len());
-        let effect = "adds partitions: records with keys may go to others than before";
+        let effect = "adds partitions: records with keys may go to other partitions than before";
         steps.push(step("partitions", &before, &json!(count), effect));
     }
     let mut before = Settings::new();

@@ -57,7 +57,7 @@ pub(crate) fn hold(desk: &Desk, text: Bytes) -> Result<Bytes, Problem> {
     let text = Counted { text, all };
     // The first one always has room, however long it is.
     if before > 0 && before + text.text.len() > ANSWERS_BYTES_MAX {
-        let detail = format!("{before} bytes of answers wait for clients that do not take them");
+        let detail = format!("{before} bytes of answers wait for clients that do not read them");
         return Err(Problem::new(BUSY, detail));
     }
     Ok(Bytes::from_owner(text))

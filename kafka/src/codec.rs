@@ -78,7 +78,7 @@ pub(crate) enum WireError {
     #[error("more than {REQUEST_PARTITIONS_MAX} elements")]
     TooMany,
     /// Lists within lists, or a long name with many partitions.
-    #[error("the request has too many elements, or too long names for so many")]
+    #[error("the request has too many elements, or their names are too long in total")]
     Expands,
 }
 

@@ -213,7 +213,7 @@ impl LoginSession {
         closed(match self.login {
             Some(_) => "the login has expired, and the client did not renew it (KIP-368)",
             None => {
-                "the client does not log in, which this listener wants: security.protocol=SASL_SSL"
+                "the client does not log in, which this listener requires: security.protocol=SASL_SSL"
             }
         })
     }
@@ -231,7 +231,7 @@ impl LoginSession {
             Some(mechanism) if self.mechanisms.contains(&mechanism) => Ok(mechanism),
             _ => Err((
                 Code::UnsupportedSaslMechanism,
-                "the client wants a mechanism that this listener has not",
+                "the client requested a mechanism that this listener does not offer",
             )),
         };
         let names = self.mechanisms.iter().map(|one| StrBytes::from(one.name()));
@@ -342,7 +342,7 @@ impl LoginSession {
             // Clients try again after a closed connection, but not after an error of SASL.
             LoginStep::Unavailable => {
                 return Err(closed(
-                    "the login cannot be judged now; the client may try again",
+                    "the login cannot be checked now; the client may try again",
                 ));
             }
         };

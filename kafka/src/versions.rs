@@ -216,7 +216,7 @@ pub const TABLE: &[Api] = &[
     api(ApiKey::SaslHandshake, "SaslHandshake", (0, 1), None, SMALL)
         .note("PLAIN (with TLS only), SCRAM-SHA-256, SCRAM-SHA-512"),
     api(ApiKey::ApiVersions, "ApiVersions", (0, 5), Some(3), SMALL)
-        .note("an unknown version is answered with version 0 and UNSUPPORTED_VERSION; a client that means another cluster or broker is told REBOOTSTRAP_REQUIRED; the features are group.version 1, streams.version 1 and transaction.version 2"),
+        .note("an unknown version is answered with version 0 and UNSUPPORTED_VERSION; a client that expects another cluster or broker is told REBOOTSTRAP_REQUIRED; the features are group.version 1, streams.version 1 and transaction.version 2"),
     api(ApiKey::CreateTopics, "CreateTopics", (2, 7), Some(5), SMALL),
     api(ApiKey::DeleteTopics, "DeleteTopics", (1, 6), Some(4), SMALL),
     api(ApiKey::DeleteRecords, "DeleteRecords", (0, 2), Some(2), BULK),
@@ -247,7 +247,7 @@ pub const TABLE: &[Api] = &[
     api(ApiKey::CreateDelegationToken, "CreateDelegationToken", (1, 3), Some(2), SMALL)
         .note("makes an access token; renewers of type `Role` limit it, others get no rights"),
     api(ApiKey::RenewDelegationToken, "RenewDelegationToken", (1, 2), Some(2), SMALL)
-        .note("a token holds for its whole lifetime at once; this only tells its end"),
+        .note("a token is valid for its whole lifetime from the start; this only returns its expiry"),
     api(ApiKey::ExpireDelegationToken, "ExpireDelegationToken", (1, 2), Some(2), SMALL)
         .note("ends a token at once; a period that would only shorten it is refused"),
     api(ApiKey::DescribeDelegationToken, "DescribeDelegationToken", (1, 3), Some(2), SMALL)
@@ -282,7 +282,7 @@ pub const TABLE: &[Api] = &[
     api(ApiKey::GetTelemetrySubscriptions, "GetTelemetrySubscriptions", (0, 0), Some(0), SMALL)
         .note("announced to clients that connect while there is a subscription (`kafka-client-metrics`), as is PushTelemetry"),
     api(ApiKey::PushTelemetry, "PushTelemetry", (0, 0), Some(0), SMALL)
-        .note("pushes are checked and counted; what is in them is not kept"),
+        .note("pushes are checked and counted; their contents are not kept"),
     api(ApiKey::ListConfigResources, "ListConfigResources", (0, 1), Some(0), SMALL),
     api(ApiKey::DescribeTopicPartitions, "DescribeTopicPartitions", (0, 0), Some(0), BULK),
     api(ApiKey::StreamsGroupHeartbeat, "StreamsGroupHeartbeat", (0, 1), Some(0), SMALL)
@@ -371,13 +371,13 @@ const PAGE_TAIL: &str = "
 ## Quotas
 
 `producer_byte_rate`, `consumer_byte_rate`, `request_percentage`, `controller_mutation_rate` and
-`connection_creation_rate` hold as in Kafka, with its order of precedence; who has not logged in is the user `ANONYMOUS`.
+`connection_creation_rate` hold as in Kafka, with its order of precedence; a client without a login is the user `ANONYMOUS`.
 
 - A client that was quiet may use ten seconds of its quota at once (eleven of mutations), as with Kafka's default
   `quota.window.num`. Each response says in `throttle_time_ms` how long its connection is not read.
 - A fetch of a client that is in debt is answered without records, unless it has waited as long as it was told.
-- `request_percentage` is in percent of one core, and counts what the core of the connection works for it.
-- What clients are charged on one core, the others know ten milliseconds later.
+- `request_percentage` is in percent of one core, and counts the time that the connection's core spends on it.
+- Charges on one core reach the other cores within about ten milliseconds.
 - 100,000 users, client ids and addresses may have quotas. Produce and fetch over HTTP are not charged.
 
 ## Limits that Kafka does not have, or has elsewhere

@@ -93,7 +93,7 @@ fn raise_limit(resource: Resource, limit: Limit) -> Result<(), Limit> {
         maximum,
     };
     if let Err(error) = setrlimit(resource, raised) {
-        tracing::warn!(?resource, %error, "a limit stays as it is");
+        tracing::warn!(?resource, %error, "a resource limit could not be raised");
     }
     if limit.suffices() { Ok(()) } else { Err(limit) }
 }

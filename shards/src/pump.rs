@@ -387,7 +387,7 @@ impl<M: Machine> Pump<M> {
                 tracing::warn!(
                     errno,
                     connections = self.net.count(),
-                    "cannot accept; trying on"
+                    "cannot accept; will retry"
                 );
                 ACCEPT_PAUSE
             }

@@ -182,11 +182,11 @@ fn report_finding(shard: ShardId, finding: Finding) -> Option<Fatal> {
     match finding {
         Finding::Late(late) => {
             let late_ms = late.as_millis();
-            tracing::warn!(%shard, late_ms, "a core stands still, as it does when the disk stalls; check the device");
+            tracing::warn!(%shard, late_ms, "a core is stalled, as happens when the disk stalls; check the device");
             None
         }
         Finding::Turns => {
-            tracing::info!(%shard, "the core goes on");
+            tracing::info!(%shard, "the core has recovered");
             None
         }
         Finding::Stuck(late) => {

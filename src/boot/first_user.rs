@@ -86,7 +86,7 @@ pub(super) fn maker(config: &ServeConfig) -> FirstUserFn {
             remove(&folder, FILE)?;
             "reset-admin was found: the user has the role admin and a new password, which is in the file"
         } else if image.users().next().is_none() {
-            "clients must log in and there was no user: one was made, its password is in the file"
+            "clients must log in and there was no user: one was created, and its password is in the file"
         } else {
             return Ok(Vec::new());
         };

@@ -96,7 +96,7 @@ impl Operator for Process {
         let folder = self.secrets.as_ref();
         let folder = folder.ok_or("alerts.secrets names no folder")?;
         if name.is_empty() || name.contains('/') || name.starts_with('.') {
-            return Err(format!("`{name}` is no name of a secret"));
+            return Err(format!("`{name}` is not a valid secret name"));
         }
         let path = folder.join(name);
         let text = fs::read_to_string(&path);

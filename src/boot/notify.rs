@@ -62,7 +62,7 @@ impl Supervisor {
             return;
         };
         if let Err(error) = socket.send_to_addr(message.as_bytes(), to) {
-            tracing::debug!(%error, message, "systemd did not take a message");
+            tracing::debug!(%error, message, "systemd did not accept a message");
         }
     }
 }

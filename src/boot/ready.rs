@@ -48,7 +48,7 @@ impl ReadyFile {
             Ok(found) if found.is_file() => fs::remove_file(path)?,
             Ok(_) => {
                 return Err(io::Error::other(
-                    "there is something that is no ordinary file",
+                    "the path exists and is not a regular file",
                 ));
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}

@@ -36,12 +36,12 @@ const OTHERS: [(i32, &str, &str); 9] = [
     (
         SIGHUP,
         "SIGHUP",
-        "the broker goes on; it reloads its certificates, if any; other changes need a restart",
+        "the broker keeps running; it reloads its certificates, if any; other changes need a restart",
     ),
     (
         SIGQUIT,
         "SIGQUIT",
-        "the broker goes on; there is no thread dump, SIGABRT ends it with a core file",
+        "the broker keeps running; there is no thread dump, SIGABRT ends it with a core file",
     ),
     (SIGUSR1, "SIGUSR1", GOES_ON),
     (SIGUSR2, "SIGUSR2", GOES_ON),
@@ -56,7 +56,7 @@ const OTHERS: [(i32, &str, &str); 9] = [
     ),
 ];
 
-const GOES_ON: &str = "the broker goes on; this signal has no meaning here";
+const GOES_ON: &str = "the broker keeps running; this signal has no meaning here";
 
 /// Signals that are caught from now on.
 #[derive(Debug)]

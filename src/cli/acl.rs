@@ -131,9 +131,9 @@ impl Entries {
         if self.host != WILDCARD && Network::parse(&self.host).is_none() {
             return Err(Failure::new(
                 Kind::Usage,
-                format!("`{}` is no address and no network", self.host),
+                format!("`{}` is not an IP address or network", self.host),
             )
-            .why("the broker does not look names of hosts up, so the entry would never apply")
+            .why("the broker does not resolve host names, so the entry would never apply")
             .fix("for example --host 10.0.0.7 or --host 10.0.0.0/8"));
         }
         let resource = resource(&self.resource)?;
@@ -173,8 +173,12 @@ fn why(args: &Why) -> Result<(), Failure> {
     let mut cluster = args.remote.open()?;
     let mut table = AclTable::default();
     for acl in wire::entries(&mut cluster)? {
-        let unusable =
-            |error| Failure::new(Kind::Failed, format!("`{acl}` cannot be judged: {error}"));
+        let unusable = |error| {
+            Failure::new(
+                Kind::Failed,
+                format!("`{acl}` cannot be evaluated: {error}"),
+            )
+        };
         table.insert(&acl).map_err(unusable)?;
     }
     let mut principal = Principal::new(user(&args.user), args.host, Proof::Bearer);
@@ -232,7 +236,7 @@ fn principal(text: &str) -> String {
 
 fn resource(text: &str) -> Result<Resource<'_>, Failure> {
     Resource::parse(text).ok_or_else(|| {
-        Failure::new(Kind::Usage, format!("`{text}` is no resource"))
+        Failure::new(Kind::Usage, format!("`{text}` is not a resource"))
             .fix("write cluster, topic:NAME, group:NAME or transactional-id:NAME")
     })
 }
@@ -257,7 +261,7 @@ fn operation(name: &str, resource: Resource<'_>) -> Result<Operation, Failure> {
                 .collect();
             Failure::new(
                 Kind::Usage,
-                format!("`{name}` is no operation on a {}", resource.kind()),
+                format!("`{name}` is not an operation on a {}", resource.kind()),
             )
             .fix(format!("use one of {}", names.join(", ")))
         })

@@ -396,7 +396,7 @@ fn broken_off(broken: ramp::Broken) -> Failure {
     let why = match steps.len() {
         0 => format!("step 1 of {planned}, \"{step}\", broke off: nothing was measured"),
         ended => format!(
-            "step {} of {planned}, \"{step}\", broke off: what was measured before it is above",
+            "step {} of {planned}, \"{step}\", broke off: the earlier results are above",
             ended + 1
         ),
     };

@@ -123,7 +123,7 @@ pub(super) fn generate(folder: &Path, hosts: &[String], days: u16) -> Result<(),
     let names = local.into_iter().chain(outer).chain(hosts.iter().cloned());
     let made = tls::dev::certificates_valid_for(days, names.collect(), clock::since_epoch());
     let made = made.map_err(|error| {
-        Failure::new(Kind::Usage, "a name cannot stand in a certificate").why(error.to_string())
+        Failure::new(Kind::Usage, "a name is not valid in a certificate").why(error.to_string())
     })?;
     fs::create_dir_all(folder)?;
     write(folder, &made)
@@ -191,7 +191,7 @@ fn write(folder: &Path, made: &Certificates) -> Result<(), Failure> {
         let written = file.and_then(|mut file| file.write_all(text.as_bytes()));
         written.map_err(|error| match error.kind() {
             io::ErrorKind::AlreadyExists => {
-                Failure::new(Kind::Usage, format!("{} is there already", path.display()))
+                Failure::new(Kind::Usage, format!("{} already exists", path.display()))
                     .fix("name another folder, or remove this one first")
             }
             _ => error.into(),

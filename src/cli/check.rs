@@ -39,7 +39,7 @@ pub(crate) struct Check {
 pub(crate) fn run(args: &Check) -> Result<(), Failure> {
     let disk = shards::open_for_check(&args.data_dir).map_err(|error| refusal(args, &error))?;
     if !is_ours(&disk).unwrap_or(true) {
-        let what = format!("{} is no data directory", args.data_dir.display());
+        let what = format!("{} is not a data directory", args.data_dir.display());
         return Err(Failure::new(Kind::NotFound, what)
             .why("no broker ever used it")
             .fix(NAME_IT));

@@ -175,7 +175,7 @@ impl Connection {
         // Verify the server: only the real broker knows the user's credential.
         match welcome.auth_bytes == expected {
             true => Ok(()),
-            false => Err(self.garbage("a login that it cannot judge")),
+            false => Err(self.garbage("a login that it cannot check")),
         }
     }
 
@@ -367,7 +367,7 @@ fn encrypted(
     let name = tls::ServerName::try_from(host.clone()).map_err(|error| {
         Failure::new(
             Kind::Usage,
-            format!("`{host}` is no name that a certificate can have"),
+            format!("`{host}` is not a valid certificate name"),
         )
         .why(error.to_string())
     })?;

@@ -154,7 +154,7 @@ impl File {
             let what = format!("{} is not understood", path.display());
             Failure::new(Kind::Usage, what)
                 .why(error.to_string())
-                .fix("mend it, or remove it and add the contexts again")
+                .fix("correct it, or remove it and add the contexts again")
         })
     }
 

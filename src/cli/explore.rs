@@ -235,7 +235,7 @@ impl View {
     fn hint(&self) -> String {
         match (self.trouble.as_str(), self.is_typing, &self.screen) {
             (trouble, ..) if !trouble.is_empty() => trouble.to_owned(),
-            (_, true, _) => format!("filter: {}_   Enter looks, Esc clears", self.filter),
+            (_, true, _) => format!("filter: {}_   Enter applies, Esc clears", self.filter),
             (.., Screen::Topics) => "arrows, Enter opens, / filter, r again, q ends".to_owned(),
             (.., Screen::Records(_)) => format!(
                 "arrows, / filter: value.px>100 key:u-42 -test, f {}, Esc back, q ends",

@@ -282,7 +282,7 @@ impl Http {
         let field = |name: &str| value[name].as_str().unwrap_or_default();
         if field("code").is_empty() {
             let what = format!(
-                "{} is no RapidMQ broker: it answered {status}",
+                "{} is not a RapidMQ broker: it answered {status}",
                 self.address
             );
             return Err(Failure::new(kind, what));

@@ -60,7 +60,9 @@ pub(crate) fn bytes(data: &[u8]) -> Result<(), Failure> {
     let mut output = io::stdout().lock();
     let written = output.write_all(data).and_then(|()| output.flush());
     written.map_err(|error| match error.kind() {
-        io::ErrorKind::BrokenPipe => Failure::new(Kind::Unread, "nobody reads standard output"),
+        io::ErrorKind::BrokenPipe => {
+            Failure::new(Kind::Unread, "standard output was closed by its reader")
+        }
         _ => Failure::new(Kind::Failed, "standard output cannot be written").why(error.to_string()),
     })
 }
@@ -90,7 +92,7 @@ pub(crate) fn read_or_not(written: Result<(), Failure>) -> Result<(), Failure> {
 /// A report could not be written to a reader that may still be waiting.
 pub(crate) fn finish() -> Result<(), Failure> {
     match UNREPORTED.get() {
-        Some(failure) => Err(failure.clone().fix("all was done that was asked for")),
+        Some(failure) => Err(failure.clone().fix("the requested work was completed")),
         None => Ok(()),
     }
 }

@@ -67,7 +67,7 @@ pub(crate) fn run(args: &Produce) -> Result<(), Failure> {
     if args.values.is_empty() {
         let split = args.key_delimiter.as_deref().map(delimiter).transpose()?;
         if io::stdin().is_terminal() {
-            output::remark("reading records from standard input, one a line; end with Ctrl-D");
+            output::remark("reading records from standard input, one per line; end with Ctrl-D");
         }
         for line in io::stdin().lock().split(b'\n') {
             let (line_key, value) = split_line(line?, split);

@@ -132,7 +132,7 @@ impl Entity {
     fn required(&self) -> Result<Vec<(&'static str, Option<&str>)>, Failure> {
         let parts = self.parts();
         if parts.is_empty() {
-            return Err(Failure::new(Kind::Usage, "whose quota is it?")
+            return Err(Failure::new(Kind::Usage, "the quota has no entity")
                 .fix("give --user, --client-id or both, or --ip"));
         }
         Ok(parts)
@@ -238,7 +238,7 @@ fn set(args: &Set) -> Result<(), Failure> {
 /// A limit as people write it: 1000000, 12.5, 10MiB.
 fn limit(text: &str) -> Result<OpData, Failure> {
     let wrong = |why: &str| {
-        Failure::new(Kind::Usage, format!("`{text}` is no quota: {why}"))
+        Failure::new(Kind::Usage, format!("`{text}` is not a quota: {why}"))
             .fix("for example producer_byte_rate=10MiB or request_percentage=50")
     };
     let (key, limit) = text.split_once('=').ok_or_else(|| wrong("there is no ="))?;
@@ -249,7 +249,7 @@ fn limit(text: &str) -> Result<OpData, Failure> {
     operation.key = StrBytes::from(key);
     operation.value = plain
         .or_else(sized)
-        .ok_or_else(|| wrong("its limit is no number"))?;
+        .ok_or_else(|| wrong("its limit is not a number"))?;
     Ok(operation)
 }
 

@@ -350,7 +350,11 @@ pub(super) fn addresses(
 pub(super) fn endpoint(settings: &Settings, key: &str) -> Result<Endpoint, Failure> {
     let text = settings.text(key);
     Endpoint::parse(text).map_err(|why| {
-        Failure::new(Kind::Usage, format!("`{text}` is no value for {key}")).why(why)
+        Failure::new(
+            Kind::Usage,
+            format!("`{text}` is not a valid value for {key}"),
+        )
+        .why(why)
     })
 }
 

@@ -33,7 +33,7 @@ const NEWER: Remedy = (
 );
 const DOCTOR: Remedy = (
     Kind::Failed,
-    "`rapidmq doctor {dir}` shows what of this machine is missing",
+    "`rapidmq doctor {dir}` shows what this machine lacks",
 );
 
 /// The failure to show for `error`, which a start in `data_dir` ended with.
@@ -101,7 +101,7 @@ fn listening(refused: &ListenError) -> Remedy {
         ),
         Some(Errno::ACCESS | Errno::PERM) => (
             Kind::Denied,
-            "ports below 1024 need a right: choose one from 1024 on with --kafka-listen HOST:PORT, or give the right \
+            "ports below 1024 need a privilege: choose one from 1024 on with --kafka-listen HOST:PORT, or grant it \
              (AmbientCapabilities=CAP_NET_BIND_SERVICE in a systemd unit)",
         ),
         Some(Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT) => (
@@ -141,7 +141,7 @@ fn directory(cause: &DirectoryError) -> Remedy {
             "restore superblock.a and superblock.b from a copy; if there is a file restore.unfinished, run `rapidmq restore` again"
         }
         DirectoryError::MetadataMissing { .. } => {
-            "put raft/ back from where it went, or restore the whole directory from a copy; a new one would forget every topic"
+            "put raft/ back, or restore the whole directory from a copy; a new one would forget every topic"
         }
         DirectoryError::OtherBroker { .. } => {
             "give each broker its own --data-dir, or set broker-id as it was"
@@ -169,7 +169,7 @@ fn metadata(cause: &ControlError) -> Remedy {
         ),
         ControlError::UnknownFile(_) => (
             Kind::Failed,
-            "move this file away: nothing but the broker's own may lie there",
+            "move this file away: the directory is only for the broker's own files",
         ),
         ControlError::Restore(_) | ControlError::Image(_) | ControlError::Config(_) => RESTORE,
         ControlError::Fatal(_) => (

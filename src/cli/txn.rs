@@ -132,7 +132,7 @@ fn list(args: &List) -> Result<(), Failure> {
     }));
     if !hanging.is_empty() {
         output::remark(
-            "readers of committed records wait for what hangs; fix: rapidmq txn abort --partition TOPIC/PARTITION",
+            "readers of committed records wait for hanging transactions; fix: rapidmq txn abort --partition TOPIC/PARTITION",
         );
     }
     let columns = &[
@@ -204,7 +204,7 @@ fn abort_known(args: &Abort, id: &str) -> Result<(), Failure> {
         return Ok(());
     }
     if state.transaction_state.as_str() == COMMITTED {
-        let what = format!("`{id}` is committed; its partitions are being told");
+        let what = format!("`{id}` is committed; its markers are being written");
         return Err(Failure::new(Kind::Failed, what).fix("rapidmq txn describe ID"));
     }
     let mut request = InitProducerIdRequest::default();
@@ -226,8 +226,10 @@ fn abort_known(args: &Abort, id: &str) -> Result<(), Failure> {
 }
 
 fn abort_hanging(args: &Abort, name: &str) -> Result<(), Failure> {
-    args.remote
-        .confirm("aborts what hangs in a partition", (name, args.yes))?;
+    args.remote.confirm(
+        "aborts the hanging transactions of a partition",
+        (name, args.yes),
+    )?;
     let mut cluster = args.remote.open()?;
     let (_, mut hanging) = find_transactions(&mut cluster)?;
     hanging.retain(|open| format!("{}/{}", open.topic, open.partition) == name);
@@ -252,7 +254,10 @@ fn abort_hanging(args: &Abort, name: &str) -> Result<(), Failure> {
         let response = leader.call(&request)?;
         let topics = response.markers.iter().flat_map(|marker| &marker.topics);
         for result in topics.flat_map(|topic| &topic.partitions) {
-            wire_error::check(result.error_code, &format!("ending what hangs in `{name}`"))?;
+            wire_error::check(
+                result.error_code,
+                &format!("aborting the hanging transactions in `{name}`"),
+            )?;
         }
         output::report(&format!(
             "{name}: transaction of producer {} aborted",

@@ -127,7 +127,7 @@ const ROWS: &[Row] = &[
         34,
         "ILLEGAL_SASL_STATE",
         Kind::Usage,
-        "this broker wants no login: leave --as out",
+        "this broker requires no login: leave --as out",
     ),
     (35, "UNSUPPORTED_VERSION", Kind::Failed, ""),
     (
@@ -255,7 +255,7 @@ const ROWS: &[Row] = &[
         120,
         "TRANSACTION_ABORTABLE",
         Kind::Failed,
-        "abort it and begin anew",
+        "abort it and start a new one",
     ),
 ];
 

@@ -38,7 +38,7 @@ impl Endpoint {
         };
         let number = |digits: &str| {
             let number = digits.parse();
-            number.map_err(|_| format!("`{digits}` is no port: {EXAMPLE}"))
+            number.map_err(|_| format!("`{digits}` is not a port: {EXAMPLE}"))
         };
         Ok(Self {
             host: bare(host)?.to_owned(),
@@ -116,7 +116,7 @@ fn bare(host: &str) -> Result<&str, String> {
     };
     match is_host {
         true => Ok(bare),
-        false => Err(format!("`{host}` is no host: {EXAMPLE}")),
+        false => Err(format!("`{host}` is not a host: {EXAMPLE}")),
     }
 }
 

@@ -132,14 +132,14 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::Text,
         "",
         Some("ssl.keystore.location"),
-        "PEM file with the broker's certificate and those that signed it; the Kafka listener speaks TLS then.",
+        "PEM file with the broker's certificate and its chain; enables TLS on the Kafka listener.",
     ),
     key(
         "tls.key",
         ValueKind::Text,
         "",
         None,
-        "PEM file with the private key of tls.certificate; it is looked for in that file without this.",
+        "PEM file with the private key of tls.certificate; by default the key is read from that file.",
     ),
     key(
         "tls.client-authority",
@@ -239,7 +239,7 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::Text,
         "",
         None,
-        "PEM file with the authority of that URL's certificate; the system's authorities without it.",
+        "PEM file with the authority of that URL's certificate; defaults to the system's authorities.",
     ),
     key(
         "oauth.refresh",
@@ -260,7 +260,7 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::Text,
         "oauth:",
         None,
-        "Is put before that name, so that it differs from local users and certificates.",
+        "A prefix for that name, so that it differs from local users and certificates.",
     ),
     key(
         "oauth.roles-claim",
@@ -295,7 +295,7 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::Word(&["admin", "all", "none"]),
         "admin",
         None,
-        "What is refused while the audit log cannot be written: changes (`admin`), records too (`all`), or nothing.",
+        "The operations that are refused while the audit log cannot be written: changes (`admin`), records too (`all`), or nothing.",
     ),
     key(
         "audit.retention",
@@ -309,7 +309,7 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::Text,
         "",
         None,
-        "File with the key that signs the audit log; audit-key in the data directory without this. A missing file is made.",
+        "File with the key that signs the audit log; defaults to audit-key in the data directory. A missing file is created.",
     ),
     key(
         "http-listen",
@@ -360,21 +360,21 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::Text,
         "",
         None,
-        "Name of the cluster that every page of the console shows; the cluster's id without it.",
+        "Name of the cluster that every page of the console shows; defaults to the cluster's id.",
     ),
     key(
         "console.colour",
         ValueKind::Word(&["blue", "green", "yellow", "red", "purple"]),
         "",
         None,
-        "Colour that the console shows beside the name, so that nobody takes one cluster for another.",
+        "Colour that the console shows beside the name, to tell clusters apart.",
     ),
     key(
         "console.production",
         ValueKind::Switch,
         "false",
         None,
-        "The console wants a name typed before it deletes something.",
+        "The console requires typing a resource's name before it deletes it.",
     ),
     key(
         "cores",
@@ -452,7 +452,7 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::Switch,
         "false",
         None,
-        "Accept a replication factor above the number of brokers and use what there is.",
+        "Accept a replication factor above the number of brokers and lower it to that number.",
     ),
     key(
         "group.offsets-partitions",
@@ -473,14 +473,14 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::Duration(1_000, 1_800_000),
         "45s",
         Some("group.consumer.session.timeout.ms"),
-        "How long a member of the consumer protocol (KIP-848) or a streams group may be silent.",
+        "Session timeout of the consumer protocol (KIP-848) and of streams groups.",
     ),
     key(
         "group.consumer-heartbeat-interval",
         ValueKind::Duration(100, 600_000),
         "5s",
         Some("group.consumer.heartbeat.interval.ms"),
-        "How often a member of the consumer protocol or a streams group comes; it hears of new assignments then.",
+        "Heartbeat interval of the consumer protocol and of streams groups; new assignments arrive with a heartbeat.",
     ),
     key(
         "group.session-timeout-min",
@@ -522,8 +522,8 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::SizeOrAuto(1 << 20, 64 * GIB),
         "auto",
         None,
-        "Memory per data core for records that wait for their segment, used when there are any; `auto` is a tenth of \
-         what the machine or the control group has for a core, from 64 MiB to 512 MiB. From twice as much on acknowledgements wait too, from four times as much on appends are refused.",
+        "Memory per data core for write buffers, allocated on demand; `auto` is a tenth of \
+         a core's share of the machine or control group, from 64 MiB to 512 MiB. At twice this size acknowledgements wait; at four times appends are refused.",
     ),
     key(
         "storage.cache-memory",
@@ -537,7 +537,7 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::Duration(1_000, 3_600_000),
         "30s",
         None,
-        "How long a write may be on its way, or a data core stand still, before the disk counts as failed and the broker ends.",
+        "How long a write or a data core may stall before the disk counts as failed and the broker ends.",
     ),
     key(
         "storage.ballast",
@@ -593,7 +593,7 @@ pub(crate) fn find(name: &str) -> Result<&'static Key, Failure> {
         Some((listener, _)) => {
             return Err(Failure::new(
                 Kind::Usage,
-                format!("`{listener}` is no name for a listener"),
+                format!("`{listener}` is not a valid listener name"),
             )
             .fix("use up to 32 lower-case letters, digits and hyphens"));
         }

@@ -63,7 +63,7 @@ def test_an_address_of_this_machine_only_is_told_with_a_warning(tmp_path, networ
     ("--kafka-advertise", "[::]:9092", "every address of a machine"),
     ("--kafka-advertise", "[fe80::1%eth0]:9092", "link-local"),
     ("--kafka-advertise", "SASL_SSL://broker:9092", "--tls and --login"),
-    ("--kafka-advertise", "2001:db8::1", "is no host"),
+    ("--kafka-advertise", "2001:db8::1", "is not a host"),
     ("--kafka-listen", "0.0.0.0", "there is no port"),
 ])
 def test_what_means_nothing_to_a_client_is_refused_with_the_reason(tmp_path, flag, value, why):

@@ -162,7 +162,7 @@ def test_users_survive_a_kill_and_the_first_password_stays(tmp_path):
         exchange({**settings, "sasl.mechanism": "SCRAM-SHA-256"}, b"clear")
         # Nobody may say his password where others listen.
         refusal({**settings, "sasl.mechanism": "PLAIN"})
-        wait_until("the reason is logged", lambda: "a mechanism that this listener has not" in broker.log())
+        wait_until("the reason is logged", lambda: "a mechanism that this listener does not offer" in broker.log())
 
 
 def test_clients_without_a_certificate_stay_out_where_one_is_wanted(certificates, tmp_path):

@@ -252,7 +252,7 @@ def test_a_stop_fails_readiness_first_and_lets_requests_end(tmp_path):
             begun.settimeout(30)
             assert b"".join(iter(lambda: begun.recv(4096), b"")).startswith(b"HTTP/1.1 200 ")
         assert broker.process.wait(timeout=12) == 0
-        assert not broker.said("an HTTP request that had begun")
+        assert not broker.said("the stop interrupted a running HTTP request")
 
 
 def test_a_request_that_never_ends_does_not_hold_a_stop_up(tmp_path):
@@ -262,7 +262,7 @@ def test_a_request_that_never_ends_does_not_hold_a_stop_up(tmp_path):
             begun.sendall(b"GET /health/live HTTP/1.1\r\n")
             assert ask(http_of(broker), "/health/ready")[0] == 200
             broker.stop()
-        assert broker.said("an HTTP request that had begun")
+        assert broker.said("the stop interrupted a running HTTP request")
 
 
 def test_a_taken_port_ends_serve_with_the_fix_and_dev_takes_another(tmp_path):

@@ -75,7 +75,7 @@ def test_an_address_that_cannot_be_had_says_why(home):
 def test_a_ready_file_that_cannot_be_made_is_told_before_anything_runs(home):
     check(home, [*SERVE, "--ready-file", "missing/ready"], 2, "missing/ready", "whose folder exists")
     assert not (home / "rapidmq-data" / "raft").exists()
-    check(home, [*SERVE, "--ready-file", "/dev/null"], 2, "no ordinary file", "--ready-file FILE")
+    check(home, [*SERVE, "--ready-file", "/dev/null"], 2, "not a regular file", "--ready-file FILE")
 
 
 def test_a_directory_made_for_another_broker_or_number_of_cores_says_so(home):

@@ -146,7 +146,7 @@ def test_records_are_written_whether_the_reports_are_read_or_not(broker):
         done = subprocess.run(command, input=lines, capture_output=True, text=True, timeout=60)
         assert done.returncode == code, done.stderr
         assert broker.cli("consume", topic, "-o", "start", "--exit").stdout == lines
-    assert "No space left on device" in done.stderr and "fix: all was done" in done.stderr
+    assert "No space left on device" in done.stderr and "fix: the requested work was completed" in done.stderr
 
 
 def test_a_reader_that_has_enough_is_no_failure_but_a_verdict_stays_one(broker):

@@ -284,7 +284,7 @@ impl Peer {
         if !self.desk.access.mechanisms.iter().any(takes) {
             return Err(Problem::new(
                 LOGIN_REFUSED,
-                "this broker does not take this kind of credential",
+                "this broker does not accept this kind of credential",
             ));
         }
         let (cores, address) = (self.desk.cores_as_broker()?, self.address);

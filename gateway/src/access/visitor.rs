@@ -344,7 +344,7 @@ impl Visitor {
         let drawn = rustls::crypto::aws_lc_rs::default_provider()
             .secure_random
             .fill(&mut random);
-        drawn.map_err(|_| Problem::new(BUSY, "the system gives no random bytes"))?;
+        drawn.map_err(|_| Problem::new(BUSY, "the system cannot provide random bytes"))?;
         let value = URL_SAFE_NO_PAD.encode(random);
         let time = self
             .time_left()

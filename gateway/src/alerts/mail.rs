@@ -36,7 +36,7 @@ pub(super) fn send(sink: &Sink, text: &str) -> Result<(), String> {
         password,
     } = sink
     else {
-        return Err("this is no mail".to_owned());
+        return Err("this is not a mail sink".to_owned());
     };
     let (host, port) = server.rsplit_once(':').unwrap_or((server, "587"));
     let port: u16 = port
@@ -52,7 +52,7 @@ pub(super) fn send(sink: &Sink, text: &str) -> Result<(), String> {
     if !user.is_empty() {
         if !is_safe {
             return Err(format!(
-                "{server} offers no TLS, and a password goes nowhere without"
+                "{server} offers no TLS, and a password is never sent without it"
             ));
         }
         let login = STANDARD.encode(format!("\0{user}\0{password}"));
@@ -137,11 +137,11 @@ impl Talk {
             // No mail server sends longer lines.
             let read = self.0.by_ref().take(4_096).read_line(&mut line);
             if read.map_err(|error| error.to_string())? == 0 {
-                return Err("the mail server hung up".to_owned());
+                return Err("the mail server closed the connection".to_owned());
             }
             answer.push_str(&line);
             if answer.len() > 65_536 {
-                return Err("the mail server talks without end".to_owned());
+                return Err("the mail server's reply is too long".to_owned());
             }
             if line.as_bytes().get(3) != Some(&b'-') {
                 break;

@@ -125,7 +125,7 @@ async fn change(ask: &Ask, change: impl FnOnce(&mut Kept)) -> Result<(), Problem
         .max(kept.silences.len())
         > RULES_MAX
     {
-        let detail = format!("there may be {RULES_MAX} rules, sinks and silences each");
+        let detail = format!("the limit is {RULES_MAX} each of rules, sinks and silences");
         return Err(Problem::new(LIMIT_REACHED, detail));
     }
     let text = json!(kept).to_string();
@@ -148,7 +148,9 @@ fn check_name(name: &str) -> Result<String, Problem> {
         true => Ok(name.to_owned()),
         false => Err(Problem::new(
             BAD_BODY,
-            format!("`{name}` is no name; letters, digits, dots, dashes and underscores make one"),
+            format!(
+                "`{name}` is not a valid name; use letters, digits, dots, dashes and underscores"
+            ),
         )),
     }
 }
@@ -174,7 +176,7 @@ pub(crate) async fn remove_rule(ask: Ask) -> Result<Answer, Problem> {
     let name = ask.name(0).to_owned();
     if !ask.desk.alerts.kept.borrow().rules.contains_key(&name) {
         let detail =
-            format!("nobody wrote a rule `{name}`; a built-in one rests with \"off\": true");
+            format!("there is no custom rule `{name}`; disable a built-in rule with \"off\": true");
         return Err(Problem::new(NO_SUCH_RULE, detail));
     }
     change(&ask, |kept| drop(kept.rules.remove(&name))).await?;
@@ -228,7 +230,7 @@ pub(crate) async fn silence(ask: Ask) -> Result<Answer, Problem> {
     let seconds = seconds.ok_or_else(|| {
         Problem::new(
             BAD_BODY,
-            "name `series`, and `for` how long: 2h, at most 30d; 0s ends a silence",
+            "give `series`, and a duration in `for` such as 2h, at most 30d; 0s ends a silence",
         )
     })?;
     let until = ask.desk.second() + seconds;

@@ -151,7 +151,7 @@ pub(super) fn built_in() -> BTreeMap<String, Rule> {
             true,
             "5m",
             Severity::Warning,
-            "the page Latency shows since when, Cores and storage what is busy",
+            "the Latency page shows when it began; Cores and storage shows the busy component",
         ),
         (
             "cores-unbalanced",
@@ -178,7 +178,7 @@ pub(super) fn built_in() -> BTreeMap<String, Rule> {
             true,
             "1m",
             Severity::Warning,
-            "whoever reads the log is too slow",
+            "the reader of the log is too slow",
         ),
     ];
     let rules = RULES.into_iter();

@@ -103,7 +103,7 @@ impl Sink {
                 .any(|scheme| url.starts_with(scheme))
         {
             return bad(format!(
-                "`{url}` is no address; it begins with https:// or http://"
+                "`{url}` is not a URL; it must begin with https:// or http://"
             ));
         }
         let (Self::PagerDuty { key: secret, .. }

@@ -172,7 +172,7 @@ fn chosen(
     let Some(names) = &wanted.topics else {
         if committed.is_empty() {
             let detail = format!(
-                "group `{}` has no place in any topic; name `topics`",
+                "group `{}` has no offsets in any topic; name `topics`",
                 ask.name(0)
             );
             return Err(Problem::new(UNKNOWN_GROUP, detail));
@@ -196,7 +196,7 @@ fn partition_named(place: &str) -> Result<(String, PartitionId), Problem> {
         Some((topic.to_owned(), PartitionId::new(partition)))
     });
     parsed.ok_or_else(|| {
-        let detail = format!("`{place}` is no partition; write it as `orders/0`");
+        let detail = format!("`{place}` is not a partition; write it as `orders/0`");
         Problem::new(BAD_BODY, detail)
     })
 }

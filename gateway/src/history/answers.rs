@@ -32,7 +32,7 @@ fn second(query: &Query, name: &str) -> Result<Option<i64>, Problem> {
     };
     let ms = moment_ms(text, clock::wall_ms()).ok_or_else(|| {
         let forms = "write -5m for five minutes ago, or a time in UTC as 2026-11-21T10:00";
-        Problem::new(BAD_PARAMETER, format!("`{text}` is no time; {forms}"))
+        Problem::new(BAD_PARAMETER, format!("`{text}` is not a time; {forms}"))
     })?;
     Ok(Some(ms.div_euclid(1_000)))
 }

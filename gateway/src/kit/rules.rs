@@ -23,7 +23,7 @@ pub(super) const RULES: &[Rule] = &[
         lasts: "5m",
         severity: "critical",
         summary: "The broker has been starting or stopping for five minutes.",
-        fix: "Open /health/startup: it says how far it is.",
+        fix: "Open /health/startup: it shows the progress.",
     },
     Rule {
         name: "RapidmqDiskFullSoon",
@@ -38,15 +38,15 @@ pub(super) const RULES: &[Rule] = &[
         query: "rapidmq_disk_level == 3",
         lasts: "0m",
         severity: "critical",
-        summary: "The disk is full: nothing is taken until space is freed.",
-        fix: "Delete a topic that nobody needs, or shorten its retention: space comes back within seconds.",
+        summary: "The disk is full: writes are refused until space is freed.",
+        fix: "Delete an unused topic, or shorten its retention: space comes back within seconds.",
     },
     Rule {
         name: "RapidmqCoreLate",
         query: "rapidmq_core_late_seconds > 2",
         lasts: "0m",
         severity: "critical",
-        summary: "Core {{ $labels.core }} stands still.",
+        summary: "Core {{ $labels.core }} is stalled.",
         fix: "Look at the device and at CPU limits: a core waits for one of them.",
     },
     Rule {
@@ -63,7 +63,7 @@ pub(super) const RULES: &[Rule] = &[
         lasts: "15m",
         severity: "warning",
         summary: "Group {{ $labels.group }} falls further behind in {{ $labels.topic }}.",
-        fix: "Look whether its consumers run, and add some if they do: /v1/groups/NAME",
+        fix: "Check whether its consumers run, and add some if they do: /v1/groups/NAME",
     },
     Rule {
         name: "RapidmqConnectionsRefused",

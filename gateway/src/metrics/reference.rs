@@ -13,7 +13,7 @@ const HEAD: &str = "# Metrics
 
 Made from the table in `model/src/meter/table.rs` by `cargo run -p gateway --example metrics > docs/metrics.md`; do not edit by hand.
 
-`/metrics` gives them in Prometheus' text format, or in OpenMetrics to whoever accepts it ([http.md](http.md)). Durations are in
+`/metrics` gives them in Prometheus' text format, or in OpenMetrics to scrapers that accept it ([http.md](http.md)). Durations are in
 seconds, sizes in bytes. Names, labels and units stay from release to release. The label `core` is the number of a data core; sum
 over it for the whole broker. Histograms have 19 buckets from 10 us to 10 s.
 

@@ -64,7 +64,8 @@ impl Filter {
     pub(super) fn parse(text: &str) -> Result<Self, Problem> {
         let length = text.chars().count();
         if length > FILTER_LETTERS_MAX {
-            let detail = format!("the filter has {length} letters, at most {FILTER_LETTERS_MAX}");
+            let detail =
+                format!("the filter has {length} characters, the limit is {FILTER_LETTERS_MAX}");
             return Err(Problem::new(BAD_PARAMETER, detail));
         }
         let conditions = words(text).into_iter().map(|word| condition(&word));

@@ -364,7 +364,7 @@ pub(crate) fn parse(text: &str) -> Result<Cursor, Problem> {
         Some((partition, Offset::new(offset)))
     });
     places.collect::<Option<Cursor>>().ok_or_else(|| {
-        let detail = format!("`{text}` is no cursor; take it from `next` of an answer");
+        let detail = format!("`{text}` is not a cursor; take it from `next` of an answer");
         Problem::new(BAD_PARAMETER, detail)
     })
 }

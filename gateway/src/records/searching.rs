@@ -143,7 +143,7 @@ pub(crate) async fn search(ask: Ask) -> Result<Answer, Problem> {
 }
 
 fn busy() -> Problem {
-    Problem::new(BUSY, "as many searches run as may")
+    Problem::new(BUSY, "the limit of concurrent searches is reached")
 }
 
 fn turn(desk: &Desk) -> Result<tokio::sync::SemaphorePermit<'_>, Problem> {

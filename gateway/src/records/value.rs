@@ -93,7 +93,7 @@ pub(super) fn bytes(value: &RawValue) -> Result<Option<Vec<u8>>, Problem> {
         "binary" => {
             let decoded = serde_json::from_str::<String>(data.get()).ok();
             let decoded = decoded.and_then(|data| STANDARD.decode(data).ok());
-            let no_base64 = || Problem::new(BAD_BODY, "`data` of type binary is no base64");
+            let no_base64 = || Problem::new(BAD_BODY, "`data` of type binary is not valid base64");
             decoded.map(Some).ok_or_else(no_base64)
         }
         other => {

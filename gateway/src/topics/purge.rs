@@ -83,7 +83,10 @@ pub(crate) async fn purge(ask: Ask) -> Result<Answer, Problem> {
         return Ok(Answer::json(&json!({ "plan": steps, "change": change })));
     }
     if !changes.has_room() {
-        return Err(Problem::new(BUSY, "as many changes wait as may"));
+        return Err(Problem::new(
+            BUSY,
+            "the limit of delayed changes is reached",
+        ));
     }
     ask.visitor.note(
         "SCHEDULE_PURGE",
@@ -99,7 +102,7 @@ pub(crate) async fn purge(ask: Ask) -> Result<Answer, Problem> {
             desk.changes.call_off(number);
             return tracing::warn!(
                 topic = topic.name,
-                "a purge is called off: the credential that scheduled it was withdrawn"
+                "a purge was cancelled: the credential that scheduled it was withdrawn"
             );
         }
         // Nobody could tell a stop from here on apart from one before.
@@ -147,10 +150,7 @@ async fn targets(cores: &Cores, topic: &TopicView, before: &Before) -> Result<Ta
             let all = offsets.iter().map(|(partition, offset)| {
                 let number = partition.parse().map(PartitionId::new);
                 let number = number.map_err(|_| {
-                    Problem::new(
-                        BAD_BODY,
-                        format!("`{partition}` is no number of a partition"),
-                    )
+                    Problem::new(BAD_BODY, format!("`{partition}` is not a partition number"))
                 })?;
                 let offset = i64::try_from(offset.0).unwrap_or(i64::MAX);
                 Ok((number, Position::At(offset)))

@@ -1,8 +1,8 @@
 //! Every metric of the broker.
 //!
-//! Owns: the cells of each layer with their names, units, labels and sentences; [`all`].
+//! Owns: the cells of each layer with their names, units, labels and help texts; [`all`].
 //! Never: counts anything; the layers do.
-//! Invariants: a name stands once; names, labels and units are kept from release to release: people's alerts use them.
+//! Invariants: names are unique; names, labels and units are stable across releases, because alerts use them.
 //! Source: docs/design/gateway.md#metrics.
 
 use std::sync::Arc;
@@ -11,25 +11,25 @@ use std::time::Duration;
 use super::{Board, ByName, Counter, Durations, Gauge, Kind, Metric, Unit, Visit};
 
 crate::meters! {
-    /// What a front end counts on one core.
+    /// Metrics of a front end on one core.
     pub struct DoorMeters on Latency {
-        /// Time from the arrival of a Kafka request to its answer; a fetch that waits for records counts with its wait.
+        /// Time from the arrival of a Kafka request to its response, including the time that a fetch waits for records.
         requests: ByName<Durations> = "rapidmq_kafka_request_seconds" Seconds ["request"],
-        /// Pushes of their own metrics (KIP-714) that clients made.
+        /// Telemetry pushes (KIP-714) from clients.
         telemetry_pushes: Counter = "rapidmq_client_telemetry_pushes_total" Count ["core"],
-        /// Bytes of metrics that clients pushed, as they came.
+        /// Bytes of telemetry received from clients.
         telemetry_bytes: Counter = "rapidmq_client_telemetry_bytes_total" Bytes ["core"],
-        /// Pushes of clients that were refused: too early, too large, or after the subscriptions changed.
+        /// Refused telemetry pushes: too early, too large, or after the subscriptions changed.
         telemetry_refused: Counter = "rapidmq_client_telemetry_refused_total" Count ["core"],
-        /// How often a client had to wait because it had used up a quota.
+        /// Times that a client was throttled by a quota.
         waits: ByName<Counter> = "rapidmq_throttled_total" Count ["quota"],
-        /// How long clients had to wait for their quotas, together.
+        /// Total time that clients were throttled by quotas.
         waited: ByName<Counter> = "rapidmq_throttled_seconds_total" Seconds ["quota"],
     }
 }
 
 impl DoorMeters {
-    /// Counts that a client has to wait for a quota, which comes with the same number each time.
+    /// Counts a throttled client. A quota must always use the same number.
     pub fn count_wait(&self, (number, quota): (usize, &'static str), wait: Duration) {
         if let Some(waits) = self.waits.cell(number, quota) {
             waits.add(1);
@@ -41,27 +41,27 @@ impl DoorMeters {
 }
 
 crate::meters! {
-    /// What the loop of one core counts.
+    /// Metrics of one core's event loop.
     pub struct PumpMeters on Overview {
-        /// Time in which the core worked.
+        /// Time that the core was busy.
         busy: Counter = "rapidmq_core_busy_seconds_total" Seconds ["core"],
         /// Turns of the core's loop.
         rounds: Counter = "rapidmq_core_rounds_total" Count ["core"],
-        /// Turns of the core's loop that took longer than a millisecond.
+        /// Rounds of the core's loop that took longer than a millisecond.
         long_rounds: Durations = "rapidmq_core_long_round_seconds" Seconds ["core"],
-        /// How long the core has been late with its next turn; 0 if it is not.
+        /// How long the core's next round is overdue; 0 if it is on time.
         late: Gauge = "rapidmq_core_late_seconds" Seconds ["core"],
         /// Open connections of clients.
         connections: Gauge = "rapidmq_connections" Count ["core"],
         /// Connections that were refused because a limit was reached.
         refused: Counter = "rapidmq_connections_refused_total" Count ["core"],
-        /// Memory of requests that are received or not answered yet.
+        /// Memory of requests that are being received or are not answered yet.
         request_memory: Gauge = "rapidmq_request_memory_bytes" Bytes ["core"],
     }
 }
 
 crate::meters! {
-    /// What one core sees of the device.
+    /// Disk metrics of one core.
     pub struct DiskMeters on Storage {
         /// Time of one write to the device, until it is durable.
         writes: Durations = "rapidmq_device_write_seconds" Seconds ["core"],
@@ -75,7 +75,7 @@ crate::meters! {
 }
 
 crate::meters! {
-    /// What the log of one core counts.
+    /// Storage metrics of one core.
     pub struct StoreMeters on Storage {
         /// Groups of appends written to the journal, each with one write.
         groups: Counter = "rapidmq_journal_writes_total" Count ["core"],
@@ -85,41 +85,41 @@ crate::meters! {
         reads: Counter = "rapidmq_log_reads_total" Count ["core"],
         /// Reads of a log that had to wait for the device first.
         misses: Counter = "rapidmq_log_read_misses_total" Count ["core"],
-        /// Memory of records that wait for their segment.
+        /// Memory of write buffers: records not yet written to their segment.
         tail_memory: Gauge = "rapidmq_tail_memory_bytes" Bytes ["core"],
         /// Memory of the read cache.
         cache_memory: Gauge = "rapidmq_cache_memory_bytes" Bytes ["core"],
         /// Compactions of a log.
         compactions: Counter = "rapidmq_compactions_total" Count ["core"],
-        /// Bytes that compactions gave back.
+        /// Bytes reclaimed by compaction.
         compacted: Counter = "rapidmq_compaction_freed_bytes_total" Bytes ["core"],
         /// Bytes that the running compaction has yet to read; 0 while none runs.
         compaction_left: Gauge = "rapidmq_compaction_remaining_bytes" Bytes ["core"],
-        /// Compactions that failed or had no room; their log is tried again after ten minutes.
+        /// Compactions that failed or lacked disk space; each is retried after ten minutes.
         compactions_failed: Counter = "rapidmq_compaction_failures_total" Count ["core"],
         /// Free bytes of the device, as last asked.
         free: Gauge = "rapidmq_disk_free_bytes" Bytes [],
         /// Size of the device.
         total: Gauge = "rapidmq_disk_total_bytes" Bytes [],
-        /// Room on the device: 0 ample, 1 low, 2 scarce, 3 full: appends are refused.
+        /// Free disk space: 0 ample, 1 low, 2 scarce, 3 full: appends are refused.
         level: Gauge = "rapidmq_disk_level" Count [],
     }
 }
 
 crate::meters! {
-    /// What the partitions of one core count.
+    /// Partition metrics of one core.
     pub struct ShardMeters on Overview {
         /// Partitions that the core owns.
         partitions: Gauge = "rapidmq_partitions" Count ["core"],
-        /// Operations that were refused for want of a right.
+        /// Operations denied by authorization.
         denied: Counter = "rapidmq_denied_total" Count ["core"],
         /// Audit events that are not durable yet. The number grows while the audit log cannot be written.
         audit_waiting: Gauge = "rapidmq_audit_waiting_events" Count ["core"],
-        /// Audit events that were dropped because too many waited.
+        /// Audit events that were dropped because the queue was full.
         audit_lost: Counter = "rapidmq_audit_lost_events_total" Count ["core"],
         /// Records that clients appended.
         appended_records: Counter = "rapidmq_appended_records_total" Count ["core"],
-        /// Bytes of records that clients appended, as they came: compressed or not.
+        /// Bytes of records that clients appended, as received: compressed or not.
         appended: Counter = "rapidmq_appended_bytes_total" Bytes ["core"],
         /// Appends that were refused.
         refused: Counter = "rapidmq_appends_refused_total" Count ["core"],
@@ -129,15 +129,15 @@ crate::meters! {
         logins: ByName<Counter> = "rapidmq_logins_total" Count ["mechanism"],
         /// Logins that were refused because the password or token was wrong.
         logins_failed: ByName<Counter> = "rapidmq_logins_failed_total" Count ["mechanism"],
-        /// Logins that were turned away unchecked, after too many wrong guesses.
+        /// Logins that were refused unchecked, after too many failed attempts.
         logins_throttled: ByName<Counter> = "rapidmq_logins_throttled_total" Count ["mechanism"],
     }
 }
 
 crate::meters! {
-    /// What the coordinators of one core count.
+    /// Coordinator metrics of one core.
     pub struct GroupMeters on Groups {
-        /// Consumer groups that the core looks after.
+        /// Consumer groups that the core coordinates.
         groups: Gauge = "rapidmq_groups" Count ["core"],
         /// Rebalances that were completed.
         rebalances: Counter = "rapidmq_group_rebalances_total" Count ["core"],
@@ -147,11 +147,11 @@ crate::meters! {
 }
 
 crate::meters! {
-    /// What is known of the process.
+    /// Process metrics.
     pub struct ProcessMeters on Overview {
         /// CPU time of the process.
         cpu: Counter = "process_cpu_seconds_total" Seconds [],
-        /// Memory of the process that lies in RAM.
+        /// Resident memory of the process.
         resident: Gauge = "process_resident_memory_bytes" Bytes [],
         /// Open files and sockets.
         descriptors: Gauge = "process_open_fds" Count [],
@@ -159,7 +159,7 @@ crate::meters! {
         descriptors_max: Gauge = "process_max_fds" Count [],
         /// When the process started, seconds since 1970.
         started: Gauge = "process_start_time_seconds" Seconds [],
-        /// How far the broker is: 0 starting, 1 serving, 2 stopping.
+        /// Phase of the broker: 0 starting, 1 serving, 2 stopping.
         phase: Gauge = "rapidmq_phase" Count [],
         /// Kafka listeners that other machines reach without TLS or without a login.
         insecure: Gauge = "rapidmq_insecure_listeners" Count [],
@@ -167,14 +167,14 @@ crate::meters! {
         certificate_expiry: Gauge = "rapidmq_tls_certificate_expiry_seconds" Seconds [],
         /// 1 while the certificate files are refused and older ones stay in use.
         reload_failed: Gauge = "rapidmq_tls_reload_failed" Count [],
-        /// Lines of the log that nobody took and that were lost.
+        /// Log lines dropped because the output was not read.
         lines_lost: Counter = "rapidmq_log_lines_dropped_total" Count [],
         /// HTTP requests answered.
         http_requests: Counter = "rapidmq_http_requests_total" Count [],
     }
 }
 
-/// A metric of all partitions or groups: no cell holds it, the cores are asked when somebody looks.
+/// A metric over all partitions or groups. It has no cell; the cores are queried on demand.
 const fn surveyed(
     name: &'static str,
     (kind, unit, board): (Kind, Unit, Board),
@@ -196,7 +196,7 @@ pub const TOPIC_BYTES: &Metric = &surveyed(
     "rapidmq_topic_size_bytes",
     (Kind::Gauge, Unit::Bytes, Board::Storage),
     &["topic"],
-    "Bytes that the records of a topic take. The 2,000 topics with the most traffic have rows of their own, the others one.",
+    "Bytes that the records of a topic take. The 2,000 topics with the most traffic have rows of their own, and the others share one.",
 );
 /// Records of a topic.
 pub const TOPIC_RECORDS: &Metric = &surveyed(
@@ -226,15 +226,15 @@ pub const TOPIC_FETCHED_BYTES: &Metric = &surveyed(
     &["topic"],
     "Bytes of records that clients fetched from a topic.",
 );
-/// How far a group is behind.
+/// The lag of a group.
 pub const GROUP_LAG: &Metric = &surveyed(
     "rapidmq_group_lag_records",
     (Kind::Gauge, Unit::Count, Board::Groups),
     &["group", "topic"],
-    "Records between what a group committed and the end of a topic. The 2,000 groups that are furthest behind have rows of their own.",
+    "Records between a group's committed offsets and the end of a topic. The 2,000 groups that are furthest behind have rows of their own.",
 );
 
-/// The cells of one core. Whoever writes one has an `Arc` of its own.
+/// The cells of one core. Each writer has an `Arc` of its own.
 #[derive(Clone, Debug, Default)]
 pub struct CoreMeters {
     /// Of the front ends.
@@ -263,7 +263,7 @@ impl CoreMeters {
     }
 }
 
-/// Every metric there is, layer by layer.
+/// All metrics, by layer.
 pub fn all() -> impl Iterator<Item = &'static Metric> {
     let layers = [
         ShardMeters::METRICS,
@@ -277,7 +277,7 @@ pub fn all() -> impl Iterator<Item = &'static Metric> {
     layers.into_iter().flatten().chain(surveys())
 }
 
-/// Those that no cell holds.
+/// The metrics without a cell.
 pub fn surveys() -> impl Iterator<Item = &'static Metric> {
     [
         TOPIC_BYTES,

@@ -18,7 +18,7 @@ pub(super) fn report(shard: ShardId, alarm: &Alarm) {
         Alarm::Space { .. } => {}
         Alarm::Stalled { waited } => {
             let waited_ms = waited.as_millis();
-            tracing::warn!(%shard, waited_ms, "the disk stalls: a write does not come back; check the device");
+            tracing::warn!(%shard, waited_ms, "the disk stalls: a write has not completed; check the device");
         }
         Alarm::StallOver => tracing::info!(%shard, "the disk goes on"),
     }
@@ -37,7 +37,7 @@ fn report_space(level: SpaceLevel, free: u64, total: u64) {
         SpaceLevel::Scarce => tracing::warn!(
             free,
             total,
-            "disk space is scarce; what retention allows to delete goes at once"
+            "disk space is scarce; data past its retention is deleted at once"
         ),
         SpaceLevel::Full => tracing::error!(
             free,

@@ -244,8 +244,8 @@ fn form_of(path: &Path) -> Result<Form, Failure> {
         Some("csv") => Ok(|steps, _| Ok(scale::csv(steps))),
         Some("html") => Ok(|steps, price| Ok(scale::page(steps, price))),
         _ => {
-            let what = format!("{} is no report that can be written", path.display());
-            Err(Failure::new(Kind::Usage, what).fix("let its name end in .json, .csv or .html"))
+            let what = format!("{} has an unsupported report format", path.display());
+            Err(Failure::new(Kind::Usage, what).fix("use a name that ends in .json, .csv or .html"))
         }
     }
 }

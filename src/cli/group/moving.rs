@@ -133,7 +133,7 @@ fn targets(
     places.sort_unstable();
     places.dedup();
     if places.is_empty() {
-        let what = format!("group `{}` has no place in any topic", args.group);
+        let what = format!("group `{}` has no offsets in any topic", args.group);
         return Err(Failure::new(Kind::NotFound, what).fix("name the topic with --topic"));
     }
     let mut targets = Vec::new();
@@ -191,7 +191,7 @@ fn commit(cluster: &mut Cluster, group: &str, targets: &[Target]) -> Result<(), 
 
 pub(super) fn delete(args: &Delete) -> Result<(), Failure> {
     args.remote.confirm(
-        "forgets a group's place in every topic",
+        "deletes a group's offsets in every topic",
         (&args.group, args.yes),
     )?;
     let mut cluster = args.remote.open()?;

@@ -38,13 +38,13 @@ fn what_is_no_address_is_refused_with_the_reason() {
             "PLAINTEXT://a:9092,PLAINTEXT://b:9092",
             "one Kafka listener",
         ),
-        ("broker:kafka", "`kafka` is no port"),
-        ("broker:99999", "`99999` is no port"),
-        ("broker:", "`` is no port"),
-        ("my broker:9092", "`my broker` is no host"),
-        ("http:/broker:9092", "`http:/broker` is no host"),
-        ("2001:db8::1", "`2001:db8:` is no host"),
-        ("[broker]:9092", "`[broker]` is no host"),
+        ("broker:kafka", "`kafka` is not a port"),
+        ("broker:99999", "`99999` is not a port"),
+        ("broker:", "`` is not a port"),
+        ("my broker:9092", "`my broker` is not a host"),
+        ("http:/broker:9092", "`http:/broker` is not a host"),
+        ("2001:db8::1", "`2001:db8:` is not a host"),
+        ("[broker]:9092", "`[broker]` is not a host"),
     ] {
         let refused = Endpoint::parse(text).expect_err(text);
         assert!(refused.contains(why), "{text}: {refused}");

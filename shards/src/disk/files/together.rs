@@ -130,7 +130,7 @@ fn start_housekeeping(root: PathBuf) -> io::Result<Sender<FileRequest>> {
         .name("rapidmq-compact".into())
         .spawn(move || {
             if let Err(errno) = rustix::process::setpriority_process(None, HOUSEKEEPING_NICE) {
-                tracing::debug!(%errno, "compaction runs with the priority of the others");
+                tracing::debug!(%errno, "compaction runs with normal priority");
             }
             for request in receiver {
                 let done = carry_out(&root, &request);
