@@ -1,4 +1,4 @@
-"""What the gateway costs, and what it does (G1 to G11 of docs/performance.md): perf/gateway.py [NAME ...]
+"""The gateway's cost and throughput (G1 to G11 of docs/performance.md): perf/gateway.py [NAME ...]
 
 Needs `cargo build --release`, the environment of `scripts/setup`, and wrk for G8 and G10. Sides are measured in turn; a line gives the median
 and the range.
@@ -41,7 +41,7 @@ def say(name, what, values, unit):
 
 
 def both(measure):
-    """What is measured without and with the gateway, in turn."""
+    """Measures without and with the gateway, in turn."""
     sides = ([], [])
     for _ in range(ROUNDS):
         for side, values in zip((OFF, ()), sides):
@@ -103,7 +103,7 @@ def bench(broker, *flags):
 
 
 async def follow(address, topic, count, until, latencies):
-    """So many followers; notes how old records are when they come."""
+    """Runs followers and records the age of each record on arrival."""
     host, port = address.rsplit(":", 1)
 
     async def one():

@@ -105,7 +105,7 @@ def fill(broker, topic):
 
 
 def compactor_bytes(broker):
-    """What the compaction thread has read from the device, and written."""
+    """The compaction thread's disk reads and writes."""
     for task in pathlib.Path(f"/proc/{broker.process.pid}/task").iterdir():
         if (task / "comm").read_text().startswith("rapidmq-compact"):
             counts = dict(line.split(": ") for line in (task / "io").read_text().splitlines())
@@ -131,7 +131,7 @@ def neighbour_p99(probe, topic, is_over):
 
 
 def device_seconds(path, read, written):
-    """How long the device takes to read and to write so many bytes in sequence, past the page cache."""
+    """How long the device takes to read and to write this many bytes in sequence, past the page cache."""
     def dd(size, *operands):
         began = time.monotonic()
         subprocess.run(["dd", "bs=4M", f"count={size // (4 * MIB)}", "status=none", *operands], check=True)

@@ -1,4 +1,4 @@
-"""What TLS and logins cost (F1 to F4, F7, F8 of docs/performance.md): .venv/bin/python perf/tls.py [f1 f2 ...]
+"""The cost of TLS and logins (F1 to F4, F7, F8 of docs/performance.md): .venv/bin/python perf/tls.py [f1 f2 ...]
 
 Needs `cargo build --release -p rapidmq -p rapidmq-perf`, `scripts/setup`, two CPUs, and `perf/peers/kafka/fetch` for F2. Brokers run on
 CPU 0 and clients on CPU 1. Sides are measured in turn; a line gives the median and the range. Most figures keep their data (up to 8 GB)

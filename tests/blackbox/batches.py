@@ -29,7 +29,7 @@ def record(delta, value):
 
 
 def batch(payload, records=1, codec=0, **lies):
-    """A batch around `payload` of so many records; `lies` override single fields after everything else is right."""
+    """A batch around `payload` of this many records; `lies` override single fields after everything else is right."""
     now = int(time.time() * 1000)
     fields = {"base_offset": 0, "leader_epoch": -1, "magic": 2, "attributes": codec, "last_delta": records - 1,
               "base_timestamp": now, "max_timestamp": now, "producer": -1, "epoch": -1,

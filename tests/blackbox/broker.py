@@ -9,7 +9,7 @@ import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
-# The default port may belong to somebody else on this machine; a test that means it has a network of its own.
+# The default port may be in use on this machine; a test that needs it has a network of its own.
 os.environ.setdefault("RAPIDMQ_HTTP_LISTEN", "127.0.0.1:0")
 
 

@@ -5,7 +5,7 @@ import shlex
 
 from broker import ROOT
 
-# What stands for something else in a document, and what a test puts there.
+# Placeholders in documents, and their values in tests.
 PLACEHOLDERS = {"DIR": "rapidmq-data", "DATA_DIR": "rapidmq-data", "TOPIC": "hello", "T": "hello", "GROUP": "billing", "ID": "payments",
                 "...": "60000"}
 

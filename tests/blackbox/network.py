@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-# Who is not root becomes it in a user namespace.
+# Other users become root in a user namespace.
 UNSHARE, ENTER = (["-n"], ["-n"]) if os.geteuid() == 0 else (["-rn"], ["-U", "-n", "--preserve-credentials"])
 
 

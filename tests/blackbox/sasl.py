@@ -81,7 +81,7 @@ def admin_password(broker):
 
 
 def get(broker, path, method="GET"):
-    """What admin gets over HTTP."""
+    """The HTTP response for admin."""
     basic = base64.b64encode(f"admin:{admin_password(broker)}".encode()).decode()
     headers = {"authorization": f"Basic {basic}", "content-type": "application/json"}
     request = urllib.request.Request(f"http://{broker.http}{path}", headers=headers, method=method)

@@ -1,4 +1,4 @@
-"""What clients are told to connect to, on machines with and without a network."""
+"""The advertised address, on machines with and without a network."""
 
 import pytest
 
@@ -9,7 +9,7 @@ SMALL = ["--set", "storage.ballast=0"]
 
 
 def told(home, network, *flags):
-    """What a client is told, and the broker's log."""
+    """The advertised address, and the broker's log."""
     with Plain(home, "serve", *SMALL, *flags, network=network) as broker:
         broker.serves()
         listed = broker.cli("cat", "-L", "-b", "127.0.0.1:9092" if "[::1]:9092" not in flags else "[::1]:9092")

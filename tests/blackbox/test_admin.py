@@ -1,4 +1,4 @@
-"""What consoles and operators ask over the Kafka protocol, with a client that has all of it. The answers are those of Apache Kafka 4.2."""
+"""Administrative requests over the Kafka protocol, with a client that has all of it. The answers are those of Apache Kafka 4.2."""
 
 import json
 import time

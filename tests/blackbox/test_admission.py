@@ -1,4 +1,4 @@
-"""Who is let in: TLS and logins, with the clients' own implementations of both."""
+"""Admission: TLS and logins, with the clients' own implementations of both."""
 
 import re
 import stat
@@ -16,7 +16,7 @@ MECHANISMS = ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"]
 
 @pytest.fixture(scope="module")
 def certificates(tmp_path_factory):
-    """What `rapidmq certs dev` makes."""
+    """The files of `rapidmq certs dev`."""
     folder = tmp_path_factory.mktemp("tls") / "certs"
     subprocess.run([binary(), "certs", "dev", folder], check=True, capture_output=True)
     return folder
@@ -50,7 +50,7 @@ def exchange(settings, value):
 
 
 def refusal(settings):
-    """What librdkafka reports of a broker that does not let it in."""
+    """librdkafka's error for a broker that does not let it in."""
     errors = []
     client = AdminClient({**settings, "error_cb": errors.append, "reconnect.backoff.ms": 1000})
     with pytest.raises(KafkaException):
@@ -160,7 +160,7 @@ def test_users_survive_a_kill_and_the_first_password_stays(tmp_path):
         settings = {"bootstrap.servers": broker.address, "security.protocol": "SASL_PLAINTEXT",
                     "sasl.username": "admin", "sasl.password": password.strip()}
         exchange({**settings, "sasl.mechanism": "SCRAM-SHA-256"}, b"clear")
-        # Nobody may say his password where others listen.
+        # A password must not travel unencrypted.
         refusal({**settings, "sasl.mechanism": "PLAIN"})
         wait_until("the reason is logged", lambda: "a mechanism that this listener does not offer" in broker.log())
 

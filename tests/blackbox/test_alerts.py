@@ -1,4 +1,4 @@
-"""Alerts: rules that fire, and whoever is told of them."""
+"""Alerts: rules that fire, and their notifications."""
 
 import http.server
 import json

@@ -1,4 +1,4 @@
-"""What Kafka accepts and keeps although it looks wrong: odd text, positions that are no offsets, groups without a name."""
+"""Input that Kafka accepts and keeps although it looks wrong: odd text, positions that are no offsets, groups without a name."""
 
 import struct
 
@@ -31,7 +31,7 @@ def commit(broker, group, offset, note):
 
 
 def committed(broker, group):
-    """What is committed there: (offset, note)."""
+    """The commit: (offset, note)."""
     asked = struct.pack(">i", 1) + text(b"t") + struct.pack(">ii", 1, 0)
     answer = call(broker, OFFSET_FETCH, 1, text(group) + asked)
     offset, length = struct.unpack(">qh", answer[15:25])

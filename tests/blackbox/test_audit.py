@@ -8,7 +8,7 @@ import pytest
 
 from secured import Secured
 
-# What stands before the 32 bytes of an Ed25519 key in DER (RFC 8410).
+# The prefix before the 32 bytes of an Ed25519 key in DER (RFC 8410).
 KEY_PREFIX = "302a300506032b6570032100"
 
 

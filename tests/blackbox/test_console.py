@@ -72,7 +72,7 @@ def port(broker):
         yield port
         return
     traffic = subprocess.Popen([sys.executable, ROOT / "tests/blackbox/traffic.py", broker.address, "900"])
-    # Charts need a past, and somebody who looks.
+    # Charts need history and a viewer.
     for _ in range(75):
         port.get("/v1/topics")
         time.sleep(2)

@@ -40,7 +40,7 @@ def running(tmp_path_factory):
 
 
 def access(words):
-    """What a command beside such a broker needs, and the files it was started with."""
+    """The settings that a command needs for such a broker, and the files it was started with."""
     if "--login" not in words:
         return []
     return ["--authority", "certs/authority.pem", "--as", "admin", "--password-file", "rapidmq-data/admin-password"]

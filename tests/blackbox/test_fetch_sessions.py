@@ -38,7 +38,7 @@ def test_a_reader_of_many_partitions_misses_nothing_over_a_kill(tmp_path):
                 broker.kill()
                 broker.start()
             if turn % 50 == 49:
-                # Somebody who reads less, and then more again.
+                # A consumer that reads less, and then more again.
                 consumer.pause(*places[:20])
                 poll()
                 consumer.resume(*places[:20])

@@ -143,7 +143,7 @@ MEMBERS = {
 
 
 class Audit:
-    """What the members of a group reported.
+    """The reports of a group's members.
 
     A record may be delivered again only if its first reader lost it before its commit was answered: at a revocation, or
     when the reader or the broker was killed. Those records are `at_risk`.
@@ -178,7 +178,7 @@ class Audit:
             self.assignments[name] = set()
 
     def lost(self, name):
-        """What `name` read and did not commit may come again."""
+        """Records that `name` read and did not commit may come again."""
         self.at_risk |= self.uncommitted[name]
         self.uncommitted[name] = set()
 

@@ -1,4 +1,4 @@
-"""What clients do to a broker that people look at, by mistake or on purpose, and that it lives on."""
+"""The broker survives accidental and deliberate abuse of its HTTP port."""
 
 import json
 import pathlib
@@ -54,7 +54,7 @@ def test_a_reader_of_many_partitions_gets_what_comes(port):
         follower = Followed(port, "/v1/topics/wide/records?from=end")
         assert port.ask("POST", "/v1/topics/wide/records?partition=70", "late")[0] == 200
         assert json.loads(follower.event()["data"])["records"][0]["partition"] == 70
-        # Whoever waits for so many looks now and then, and may be answered before.
+        # A reader of this many partitions polls, and may be answered early.
         assert waiting.result()["next"]
 
 

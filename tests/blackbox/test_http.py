@@ -273,7 +273,7 @@ def test_a_taken_port_ends_serve_with_the_fix_and_dev_takes_another(tmp_path):
             code, why, fix = refused(tmp_path, verb, *SERVE[1:], "--http-listen", port)
             assert code == 5 and f"HTTP: cannot listen on {port}" in why and "--http-listen off" in fix, (why, fix)
     with contextlib.ExitStack() as taken:
-        with contextlib.suppress(OSError):  # Somebody else may have it: just as well.
+        with contextlib.suppress(OSError):  # It may be taken already, which is just as good.
             taken.enter_context(socket.create_server(("127.0.0.1", 9494)))
         with Plain(tmp_path, "dev", "--kafka-listen", "127.0.0.1:0", environment=default) as broker:
             broker.serves()

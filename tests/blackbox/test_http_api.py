@@ -87,7 +87,7 @@ def test_records_written_over_http_are_read_by_kafka_clients_and_back(broker, ht
     assert values[0] == {"type": "json", "data": {"px": 1}} and values[1] == {"type": "string", "data": "text"}
     assert base64.b64decode(values[2]["data"]) == b"\xff\x00" and values[3] is None
     assert records[3]["headers"] == [{"name": "h", "value": {"type": "string", "data": "v"}}]
-    # What was read can be written again as it is.
+    # A record that was read can be written back unchanged.
     status, answer = http_port.ask("POST", "/v1/topics/again/records", {"records": records}, JSON)
     assert status == 200 and len(answer["results"]) == 4, answer
     again = read_all(http_port, "again")

@@ -15,7 +15,7 @@ DOCUMENT = json.loads((ROOT / "gateway/src/openapi.json").read_text())
 ROUTES = [(method.upper(), path, operation["x-needs"]) for path, methods in DOCUMENT["paths"].items()
           for method, operation in methods.items() if not path.startswith("/health/")]
 RIGHTS = {right for *_, needs in ROUTES for right in re.split(" or | and ", needs)} - {"login"}
-# What a user is given, and the rights that follow on the cluster and on names that begin with `ours`.
+# A user's grants, and the rights that follow on the cluster and on names that begin with `ours`.
 USERS = {
     "nothing": ([], ""),
     "elsewhere": (["ALLOW ALL topic:theirs*", "ALLOW ALL group:theirs*"], ""),

@@ -1,4 +1,4 @@
-"""What the broker answers to odd, half, wrong and pipelined requests; nothing is answered by silence."""
+"""The broker's responses to odd, half, wrong and pipelined requests; nothing is answered by silence."""
 
 import struct
 

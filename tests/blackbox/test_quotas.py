@@ -91,7 +91,7 @@ def entity(**parts):
     return frozenset((kind.replace("_", "-"), name) for kind, name in parts.items())
 
 
-# What Apache Kafka 4.2 answers to each of them alone.
+# The response of Apache Kafka 4.2 to each of them alone.
 ALTERATIONS = [
     ({"user": "alice"}, [("producer_byte_rate", 1000.0)], 0),
     ({"user": None}, [("request_percentage", 12.5)], 0),

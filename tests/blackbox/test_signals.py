@@ -1,4 +1,4 @@
-"""What signals do: docs/operations.md has a table, and this is its proof."""
+"""Signal handling: docs/operations.md has a table, and this is its proof."""
 
 import os
 import pty

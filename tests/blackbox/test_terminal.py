@@ -22,7 +22,7 @@ def broker(tmp_path_factory):
 
 @pytest.fixture
 def run(tmp_path, broker):
-    """Runs a verb of a user with a home folder of his own."""
+    """Runs a verb with a separate home folder."""
     home = {**os.environ, "HOME": str(tmp_path), "XDG_CONFIG_HOME": ""}
 
     def run(*words, code=0, stdin=None):
@@ -51,7 +51,7 @@ def test_production_wants_to_be_asked_twice(run, broker):
     run("topic", "create", "precious")
     assert "--yes" in run("topic", "delete", "precious", code=2)
     assert "precious" in run("topic", "list", "-o", "name")
-    # Whoever names an address means it.
+    # An explicit address overrides the context.
     run("topic", "delete", "precious", "-b", broker.address)
     run("topic", "create", "precious")
     run("topic", "delete", "precious", "--yes")

@@ -74,7 +74,7 @@ def test_a_reader_that_comes_back_gets_all_that_was_kept_for_it(tmp_path):
             read = pool.submit(log.read)
             works(broker, at)
             said = [json.loads(line)["fields"]["message"] for line in read.result().splitlines()]
-    # What was lost is counted as soon as there is room, which may be after the last word.
+    # Lost lines are reported as soon as there is room, which may be after the last word.
     kept = [line for line in said if not line.startswith("log lines were lost")]
     assert len(kept) > 50 and kept[-1] == "stopped", said[-3:]
 
@@ -123,7 +123,7 @@ def test_lines_that_found_no_room_are_counted_once_there_is_some(tmp_path):
             with open(filler, "wb", buffering=0) as file, pytest.raises(OSError):
                 while True:
                     file.write(b"x" * 4096)
-            # What is left of the log's last page takes some lines yet.
+            # The rest of the log's last page still takes some lines.
             make_it_talk(broker, 10_000)
             filler.unlink()
             make_it_talk(broker, 1)

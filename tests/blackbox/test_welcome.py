@@ -1,4 +1,4 @@
-"""What `rapidmq dev` says to a person at a terminal."""
+"""The banner of `rapidmq dev` on a terminal."""
 
 import fcntl
 import os
@@ -38,7 +38,7 @@ class Terminal:
         os.close(self.master)
 
     def lines(self):
-        """What it said so far."""
+        """Its output so far."""
         try:
             while received := os.read(self.master, 4096):
                 self.received += received

@@ -42,7 +42,7 @@ WEIGHTS = {"journal": 4, "segment": 4, "manifest": 3, "derived": 3, "metadata": 
 
 
 def kind(path):
-    """What a file of the directory is."""
+    """The kind of a file in the directory."""
     if path.parent.name == "raft":
         return "metadata"
     if path.name.startswith("superblock"):

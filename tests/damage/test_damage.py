@@ -21,7 +21,7 @@ FLAGS = ["--set", "storage.journal-size=1MiB", "--set", "group.offsets-partition
          "--set", "group.initial-rebalance-delay=0"]
 TOPICS = {"small": 3, "large": 2, "cut": 1}
 DELETE_RECORDS = 21
-# What `check` says: clean, damaged, repaired by the next start.
+# The verdicts of `check`: clean, damaged, repaired by the next start.
 CLEAN, DAMAGED, REPAIRABLE = 0, 1, 7
 
 

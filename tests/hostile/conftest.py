@@ -12,7 +12,7 @@ sys.path[:0] = [str(HERE), str(HERE.parent / "blackbox")]
 from broker import Broker  # noqa: E402
 
 MEBI = 1 << 20
-# What the broker is told it may use, and what it may need besides: code, rings, metadata, allocator slack.
+# The broker's configured memory, and its overhead: code, rings, metadata, allocator slack.
 REQUEST_MEMORY, TAIL_MEMORY, CACHE_MEMORY, BESIDES = 64 * MEBI, 32 * MEBI, 32 * MEBI, 96 * MEBI
 MEMORY_MAX = REQUEST_MEMORY + TAIL_MEMORY + CACHE_MEMORY + BESIDES
 

@@ -1,4 +1,4 @@
-"""What the clients were told, and at which position of the recording they knew it."""
+"""The clients' acknowledgements, with their positions in the recording."""
 
 import hashlib
 import pickle

@@ -1,4 +1,4 @@
-"""What must be true of a broker that was started on the image of a power cut."""
+"""Required properties of a broker that was started on the image of a power cut."""
 
 import time
 

@@ -144,7 +144,7 @@ def verify(home, ledger, images, cut, seed):
 
 
 def images_of(home, work):
-    """What makes the images of the run in `home`."""
+    """The maker of the images of the run in `home`."""
     return strict.Trees(home, work) if (home / "kind").read_text() == "strict" else Images(home, work)
 
 

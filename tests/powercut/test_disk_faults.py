@@ -64,7 +64,7 @@ def test_reads_that_keep_failing_are_errors_to_the_client_and_all_is_there_after
 
 
 def read_some(address, seconds):
-    """What a consumer of partition 0 sees within some seconds, errors left out."""
+    """The records that a consumer of partition 0 sees within some seconds, errors left out."""
     from confluent_kafka import Consumer, TopicPartition
 
     consumer = Consumer({**LIBRDKAFKA, "bootstrap.servers": address, "group.id": "none",

@@ -41,7 +41,7 @@ def test_a_broken_promise_of_the_broker_is_found(home, monkeypatch, fault, kind)
 
 
 def losses_of(home, seed):
-    """What eight images of a run lack that was acknowledged, as the oracle or `rapidmq check` says."""
+    """Acknowledged data that eight images of a run lack, as the oracle or `rapidmq check` says."""
     lines = (line for failure in powercut.verify_many(home, 8, seed, report=no_report)
              for line in str(failure).splitlines())
     return [line for line in lines if any(words in line for words in LOSSES)]

@@ -64,7 +64,7 @@ class Stubborn:
         return error
 
     def go_on(self, count):
-        """Sends until so many more are acknowledged."""
+        """Sends until this many more are acknowledged."""
         upto = self.number + count
         deadline = time.monotonic() + 60
         while self.number < upto:
@@ -196,7 +196,7 @@ def test_a_first_start_without_room_says_so_and_the_next_one_succeeds(pattern, n
 
 
 def start_fails(broker):
-    """What a start that must fail says."""
+    """The output of a start that must fail."""
     with pytest.raises(AssertionError) as refusal:
         broker.start()
     return str(refusal.value)

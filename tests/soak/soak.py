@@ -33,7 +33,7 @@ MEBI = 1 << 20
 
 
 class Run:
-    """What all parts of a run share."""
+    """State shared by all parts of a run."""
 
     def __init__(self, broker, seed):
         self.broker = broker

@@ -1,4 +1,4 @@
-"""What a probe works with: connections, its own names, and the transcript of the responses that it labels."""
+"""A probe's context: connections, its own names, and the transcript of the responses that it labels."""
 
 import collections
 import importlib

@@ -1,4 +1,4 @@
-"""What every Python try shares: the records to write, how they are judged, one line per step."""
+"""Shared code of the Python client checks: the records to write, how they are judged, one line per step."""
 
 import sys
 import time

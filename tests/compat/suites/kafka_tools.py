@@ -94,7 +94,7 @@ def copy_over_kills(tools, *flags, kills_copier):
     assert tools.read(target) == list(range(RECORDS)), "not every record once"
 
 
-# What an operator types, with a piece of a good answer.
+# An operator's commands, with a piece of a good answer.
 COMMANDS = {
     "TopicCommand --alter --topic cli --partitions 4": "",
     "TopicCommand --describe --topic cli": "PartitionCount: 4",

@@ -46,7 +46,7 @@ def prepare(package=PACKAGE, version=VERSION):
 
 
 def outcomes(text):
-    """What each test did. One that began and did not end failed."""
+    """The outcome of each test. One that began and did not end failed."""
     results = dict.fromkeys(re.findall(r"=== Running test (\S+) ===", text), FAILED)
     words = {"PASSED": PASSED, "SKIPPED": SKIPPED}
     return results | {test: words[word] for test, word in re.findall(r"=== Test (\S+) (PASSED|SKIPPED) ===", text)}

@@ -1,4 +1,4 @@
-"""What the runners of the clients' own suites share: sources, a broker in a network of its own, and the verdict."""
+"""Shared code of the runners of the clients' own suites: sources, a broker in a network of its own, and the verdict."""
 
 import contextlib
 import fnmatch
@@ -131,7 +131,7 @@ def go_run(bench, tests, *flags, left_out=(), **switches):
 
 
 def go_results(text):
-    """What each test did. One that began and did not end failed: the program broke off, or was too slow."""
+    """The outcome of each test. One that began and did not end failed: the program broke off, or was too slow."""
     results = dict.fromkeys(re.findall(r"^=== RUN +(\S+)", text, re.M), FAILED)
     words = {"PASS": PASSED, "FAIL": FAILED, "SKIP": SKIPPED}
     results |= {test: words[word] for word, test in re.findall(r"^ *--- (PASS|FAIL|SKIP): (\S+)", text, re.M)}
