@@ -409,7 +409,7 @@ impl Remote {
     /// Asks for confirmation in a production context, unless an address was given explicitly.
     ///
     /// # Errors
-    /// He did not.
+    /// The user did not confirm.
     pub(crate) fn confirm(&self, what: &str, name_and_sure: (&str, bool)) -> Result<(), Failure> {
         match &self.bootstrap {
             Some(_) => Ok(()),

@@ -139,7 +139,7 @@ pub enum LoginStep {
     Welcome {
         /// The last message of a SASL mechanism.
         token: Secret,
-        /// Who the client is.
+        /// The authenticated principal.
         principal: Arc<Principal>,
         /// How long the login holds; `None` without a limit.
         lifetime: Option<Duration>,

@@ -285,13 +285,13 @@ pub struct Account {
 /// The accounts of a client; `None` means unlimited.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Accounts {
-    /// Of requests to produce.
+    /// The account for produced bytes.
     pub produced: Option<Account>,
-    /// Of answers to a fetch.
+    /// The account for fetched bytes.
     pub consumed: Option<Account>,
-    /// Of time.
+    /// The account for request time.
     pub work: Option<Account>,
-    /// Of partitions created or deleted.
+    /// The account for partitions created or deleted.
     pub mutations: Option<Account>,
 }
 

@@ -1,7 +1,7 @@
 //! From an opened voter to a registered broker.
 //!
 //! Owns: election, registration, the offsets topic, the first user.
-//! Never: delivers anything: the image it ends with is what the data cores are born with.
+//! Never: delivers deltas: the data cores start from its final image.
 //! Invariants: every entry that was committed before this start is applied before the broker registers.
 //! Source: docs/design/kafka.md#internal-topics, docs/design/kafka.md#leader-epochs, ADR-0007.
 
@@ -111,7 +111,7 @@ async fn create_first_user(
     commit(voter, &MetadataCommand::AlterUsers(planned), WHAT).await
 }
 
-/// Proposes one command and waits for it; nobody else proposes yet.
+/// Proposes one command and waits for it; there is no other proposer yet.
 async fn commit(
     voter: &mut Voter,
     command: &MetadataCommand,

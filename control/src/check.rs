@@ -1,9 +1,8 @@
 //! Offline verification of the metadata log.
 //!
-//! Owns: reading the directory without changing it, and saying what is wrong in it.
+//! Owns: read-only verification of the directory.
 //! Never: repairs, flushes or removes anything.
-//! Invariants: whatever keeps the control core from starting is damage; what a start cuts or removes by itself is
-//! not.
+//! Invariants: a fault that prevents a start is damage; a fault that a start repairs is not.
 //! Source: docs/design/metadata.md#raft, docs/design/recovery.md#damage.
 
 #[cfg(test)]
@@ -20,25 +19,25 @@ use crate::directory::{NAME, RaftDirectory};
 use crate::settings::ControlError;
 use crate::voter::{decode_entry, load_image};
 
-/// Something to say about the metadata log.
+/// A finding about the metadata log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetadataFinding {
-    /// How bad.
+    /// The severity.
     pub severity: MetadataSeverity,
     /// File or directory, relative to the data directory.
     pub file: String,
     /// Position in the file, bytes, where one is known.
     pub position: Option<u64>,
-    /// What is wrong, in lower case without a full stop.
+    /// The description, in lower case without a full stop.
     pub what: String,
 }
 
-/// How bad a finding is.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetadataSeverity {
-    /// A start puts it right without losing anything that was acknowledged.
+    /// A start repairs it without losing anything that was acknowledged.
     Repairable,
-    /// Something that was durable is lost or unreadable.
+    /// Durable data is lost or unreadable.
     Damage,
 }
 
@@ -59,7 +58,7 @@ pub fn check(data_dir: &Path) -> Option<Vec<MetadataFinding>> {
 
 fn judge(directory: &RaftDirectory) -> Result<Restored, ControlError> {
     let files = directory.load_unchanged()?;
-    // Whose the files are is not known here: whoever the hard state says.
+    // The expected node is unknown here, so use the identity in the hard state.
     let identity = choose(&files.hard_state)
         .map_err(RestoreError::from)?
         .identity;
@@ -80,7 +79,7 @@ fn note(note: &Note) -> MetadataFinding {
     }
 }
 
-/// What the snapshot and the entries hold must decode, too: a start applies them.
+/// Checks that the snapshot and the entries decode, because a start applies them.
 fn contents(restored: &Restored) -> Vec<MetadataFinding> {
     let image = restored
         .snapshot

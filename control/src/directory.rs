@@ -1,9 +1,10 @@
 //! The directory of the metadata log on a real disk.
 //!
 //! Owns: carrying out planned writes durably, loading everything at start.
-//! Never: retries a failed write or flush (A10); reads what might not be durable.
-//! Invariants: a write is durable, its directory entry included, when `exec` returns; the directory of a new
-//! node appears as a whole or not at all; what found no room left nothing behind, so that it may be tried again.
+//! Never: retries a failed write or flush (A10); reads data that might not be durable.
+//! Invariants: a write is durable, its directory entry included, when `exec` returns; the directory
+//! of a new node appears as a whole or not at all; a write that runs out of space leaves nothing
+//! behind and can be retried.
 //! Source: docs/design/metadata.md#raft, docs/design/storage.md#device-contract, docs/design/storage.md#disk-failures.
 
 #[cfg(test)]
@@ -34,7 +35,7 @@ const NAME_NEW: &str = "raft.new";
 /// Bytes a file of the directory may have: a snapshot with its checksums.
 const FILE_BYTES_MAX: u64 = SNAPSHOT_BYTES_MAX as u64 + LOG_FILE_BYTES as u64;
 
-/// Files the directory may have; more is not ours.
+/// Maximum number of files. A directory with more is foreign.
 const FILES_MAX: usize = 10_000;
 
 /// Zeros that fill a new file are written in pieces of this size, bytes.
@@ -76,8 +77,8 @@ impl RaftDirectory {
         })
     }
 
-    /// Reads everything. Files are flushed first: what a process that died had written without flushing would
-    /// otherwise be believed now and be gone after a power cut.
+    /// Reads everything. Files are flushed first: otherwise a crashed process's unflushed writes
+    /// would be trusted now and lost in a power cut.
     ///
     /// # Errors
     /// The file system failed, or a file is not ours.
@@ -113,10 +114,10 @@ impl RaftDirectory {
         Ok(files)
     }
 
-    /// Carries out writes in order, each durable before the next, up to one that finds no room.
+    /// Carries out writes in order, each durable before the next, and stops if the disk is full.
     ///
     /// # Errors
-    /// The device failed; what it holds of this write is unknown.
+    /// The device failed; the state of this write is unknown.
     pub(crate) fn exec_all(&mut self, writes: &[Write]) -> Result<Carried, ControlError> {
         for (done, write) in writes.iter().enumerate() {
             let (what, name) = describe(write);
@@ -142,7 +143,8 @@ impl RaftDirectory {
                 position,
                 bytes,
             } => {
-                // The space was filled when the file was made: lack of room is as bad as any failure here.
+                // The file was preallocated, so running out of space here is an ordinary write
+                // failure.
                 let file = self.file(name)?;
                 file.write_all_at(bytes, *position)?;
                 Ok(file.sync_data()?)
@@ -193,26 +195,26 @@ impl RaftDirectory {
     }
 }
 
-/// How far a list of writes came.
+/// The progress of a list of writes.
 #[derive(Debug)]
 pub(crate) enum Carried {
-    /// Every one is durable.
+    /// All writes are durable.
     All,
-    /// So many are; the next one found no room.
+    /// A prefix is durable; the next write ran out of space.
     UpTo {
         /// Durable ones.
         done: usize,
-        /// What was tried, and the answer.
+        /// The failed operation and its error.
         cause: ControlError,
     },
 }
 
-/// What reading may do to the directory.
+/// Whether loading may change the directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Access {
-    /// Flush what is read, remove what a crash left behind.
+    /// Flush the files and remove crash leftovers.
     Change,
-    /// Nothing.
+    /// Change nothing.
     ReadOnly,
 }
 

@@ -1,7 +1,7 @@
 //! Starting and stopping the control core.
 //!
 //! Owns: its thread and executor.
-//! Never: ends the process; calls what it was given for that.
+//! Never: ends the process itself; it calls `on_fatal`.
 //! Invariants: [`start`] returns when the broker is registered and the offsets topic exists, or the thread is
 //! gone.
 //! Source: docs/design/runtime.md#memory, docs/design/runtime.md#threads.
@@ -32,7 +32,7 @@ pub struct ControlHandle {
 
 /// Starts the control core and waits until this broker is registered.
 ///
-/// Gives the handle, and the image with its index that the data cores are to be born with.
+/// Returns the handle, and the initial image and index for the data cores.
 ///
 /// # Errors
 /// See [`ControlError`]; the thread is gone then.
@@ -59,7 +59,7 @@ pub fn start(
             ))
         }
         Err(error) => {
-            // It ends by itself; a panic in it was already told to `on_fatal`.
+            // It ends by itself; a panic in it was already reported to `on_fatal`.
             drop(thread.join());
             Err(error)
         }
@@ -73,7 +73,8 @@ impl ControlHandle {
         self.port.clone()
     }
 
-    /// Begins delivery to the data cores, in shard order; first comes what changed since [`start`].
+    /// Begins delivery to the data cores, in shard order, starting with the changes since
+    /// [`start`].
     pub fn attach(&self, cores: Vec<Arc<dyn CorePort>>) {
         self.port.send(Mail::Attach(cores));
     }
@@ -88,7 +89,7 @@ impl Drop for ControlHandle {
     fn drop(&mut self) {
         self.port.send(Mail::Stop);
         if let Some(thread) = self.thread.take() {
-            // A panic in it was already told to `on_fatal`.
+            // A panic in it was already reported to `on_fatal`.
             drop(thread.join());
         }
     }

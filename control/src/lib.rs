@@ -3,8 +3,8 @@
 //! Owns: one thread that runs Raft over its files, applies what commits, and tells
 //! the data cores.
 //! Never: runs on a data core; decides what metadata means, `broker::metadata` does.
-//! Invariants: deltas reach every core in index order, each once, none lost between start and attach; a
-//! proposal is answered after every core applied everything it rests on.
+//! Invariants: deltas reach every core in index order, each once, none lost between start and
+//! attach; a proposal is answered after every core applied everything it depends on.
 //! Source: docs/design/runtime.md#threads, docs/design/metadata.md#state-machine, docs/design/metadata.md#raft, ADR-0007.
 
 mod boot;

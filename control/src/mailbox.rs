@@ -1,6 +1,6 @@
 //! How other threads reach the control core.
 //!
-//! Owns: the bounded mailbox, the table of what each core applied, the event descriptor that wakes.
+//! Owns: the bounded mailbox, each core's applied index, and the eventfd for wake-ups.
 //! Never: blocks a sender.
 //! Invariants: a report of progress is never lost: it is a number that only grows, not a message.
 //! Source: docs/design/runtime.md#threads.
@@ -19,7 +19,7 @@ use rustix::io::{Errno, retry_on_intr};
 /// Proposals and requests that may wait for the control core.
 pub(crate) const MAIL_MAX: usize = 1_024;
 
-/// What can be asked of the control core.
+/// A message to the control core.
 pub(crate) enum Mail {
     /// A data core wants metadata changed.
     Propose(Proposal),
@@ -29,7 +29,7 @@ pub(crate) enum Mail {
     Stop,
 }
 
-/// What both ends share.
+/// State shared by both ends.
 #[derive(Debug)]
 struct Shared {
     /// Index each core has applied, by shard.
@@ -75,9 +75,9 @@ pub(crate) fn mailbox(shards: u16) -> io::Result<(Port, Mailbox)> {
 }
 
 impl Port {
-    /// Sends something that must arrive; waits for room. For main only.
+    /// Sends a message, blocking while the mailbox is full. For the main thread only.
     pub(crate) fn send(&self, mail: Mail) {
-        // An error means that the control core is gone; then there is nobody to tell.
+        // An error means that the control core is gone.
         drop(self.sender.send(mail));
         self.wake();
     }
@@ -125,7 +125,7 @@ impl Mailbox {
         self.receiver.try_recv().ok()
     }
 
-    /// Cores that report what they applied.
+    /// The number of cores that report progress.
     pub(crate) fn shards(&self) -> usize {
         self.shared.applied.len()
     }
@@ -135,7 +135,7 @@ impl Mailbox {
         self.receiver.is_empty()
     }
 
-    /// A descriptor that is readable when there may be news.
+    /// A descriptor that is readable when there may be new messages.
     ///
     /// # Errors
     /// It cannot be duplicated.
@@ -143,7 +143,7 @@ impl Mailbox {
         self.shared.event.try_clone()
     }
 
-    /// To be called when the descriptor was readable, before looking: news from now on signal again.
+    /// Clears the eventfd. Call it before reading the mailbox, so that later messages signal again.
     pub(crate) fn reset(&self) {
         let mut count = [0; 8];
         let outcome = retry_on_intr(|| rustix::io::read(&self.shared.event, &mut count));

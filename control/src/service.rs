@@ -1,7 +1,7 @@
 //! Serving the data cores.
 //!
 //! Owns: proposals under way, deltas, answers that wait for the cores.
-//! Never: answers before every core applied what the answer rests on.
+//! Never: answers before every core applied the entries that the answer depends on.
 //! Invariants: deltas in index order, each once, to every core; before the cores are attached they are kept.
 //! Source: docs/design/metadata.md#state-machine, docs/design/runtime.md#threads.
 
@@ -22,7 +22,7 @@ use crate::waiting::Retry;
 /// Proposals that are not answered yet; more are refused.
 const PROPOSALS_MAX: usize = 4_096;
 
-/// Who waits for a proposal.
+/// The sender of a proposal.
 #[derive(Clone, Copy, Debug)]
 struct Asker {
     shard: ShardId,
@@ -153,7 +153,7 @@ impl Service {
         });
     }
 
-    /// Deltas from before come first; nothing can come in between, this is the only thread that delivers.
+    /// Delivers the buffered deltas first. No other thread delivers, so the order holds.
     fn attach(&mut self, cores: Vec<Arc<dyn CorePort>>) {
         assert!(self.cores.is_empty(), "cores are attached once");
         assert!(
@@ -205,8 +205,8 @@ impl Service {
         }
     }
 
-    /// An answer without a change of its own also waits: it may say that something exists, and the client
-    /// that hears it must find it on every core.
+    /// An answer without a change of its own also waits: if it says that a resource exists, the
+    /// client must find it on every core.
     fn release_answers(&mut self) {
         if self.cores.is_empty() {
             return;

@@ -1,4 +1,4 @@
-//! What the control core is told at start, and why a start fails.
+//! Settings and startup errors of the control core.
 //!
 //! Owns: [`ControlConfig`], [`ControlError`].
 //! Never: parses files.
@@ -23,10 +23,11 @@ pub type FatalFn = Arc<dyn Fn(&Fatal) + Send + Sync>;
 /// Called on the control thread with each new image, the first one included. Must return at once.
 pub type ImageFn = Arc<dyn Fn(&Arc<Image>) + Send + Sync>;
 
-/// Gives the credentials of the first user, which it has made known to the operator before; none if nothing is to change.
+/// Returns the first user's credentials after showing them to the operator; none if nothing should
+/// change.
 pub type FirstUserFn = Arc<dyn Fn(&Image) -> std::io::Result<Vec<CredentialChange>> + Send + Sync>;
 
-/// What the control core is told at start.
+/// Settings of the control core.
 #[derive(Clone)]
 pub struct ControlConfig {
     /// The locked data directory; the metadata log lives in `raft/` below it.
@@ -50,13 +51,13 @@ pub struct ControlConfig {
     /// Entries after which the metadata log is replaced by a snapshot; `raft_host::limits::SNAPSHOT_ENTRIES`
     /// unless a test wants it sooner.
     pub snapshot_entries: u64,
-    /// How long a write may be on its way before the disk counts as failed.
+    /// How long a write may be in flight before the disk counts as failed.
     pub stall_fence: Duration,
     /// Makes the first user, or gives it a new password; asked once per start.
     pub first_user: Option<FirstUserFn>,
-    /// Who hears of metadata besides the data cores.
+    /// Receives each image, in addition to the data cores.
     pub on_image: ImageFn,
-    /// What ends the process.
+    /// Ends the process.
     pub on_fatal: FatalFn,
 }
 
@@ -79,11 +80,11 @@ pub enum ControlError {
     /// A file or directory could not be read or written.
     #[error("{what} {path}: {source}")]
     Io {
-        /// What was tried.
+        /// The operation.
         what: &'static str,
-        /// On what.
+        /// Its path.
         path: PathBuf,
-        /// What the system said.
+        /// The system error.
         #[source]
         source: std::io::Error,
     },
@@ -102,9 +103,9 @@ pub enum ControlError {
     /// The thread, ring or event descriptor could not be made.
     #[error("{what}: {source}")]
     System {
-        /// What was wanted.
+        /// The resource.
         what: &'static str,
-        /// What the system said.
+        /// The system error.
         #[source]
         source: std::io::Error,
     },
@@ -114,7 +115,7 @@ pub enum ControlError {
     /// The broker's registration or the offsets topic was refused.
     #[error("{what} was refused: {source}")]
     Refused {
-        /// What.
+        /// The refused change.
         what: &'static str,
         /// Why.
         #[source]

@@ -132,7 +132,7 @@ impl World {
         self.port.propose(proposal).unwrap();
     }
 
-    /// What the control core says of its quorum when it was asked.
+    /// Queries the control core's quorum.
     fn quorum(&mut self) -> QuorumView {
         match self.cores[1].recv_timeout(PATIENCE).unwrap() {
             CoreMessage::Quorum { id: 77, view } => view,
@@ -171,8 +171,8 @@ impl World {
         Some((id, result))
     }
 
-    /// Proposes large changes until one waits for room, which shows in the next ones: they are refused. Gives the first
-    /// that waits.
+    /// Proposes large changes until one blocks on a full disk and later ones are refused. Returns
+    /// the blocked one.
     fn propose_until_stuck(&mut self) -> u64 {
         for _ in 0..1_000 {
             let mut known = topic(OFFSETS_TOPIC, 1);
@@ -185,7 +185,7 @@ impl World {
                     assert_eq!(refusal, MetadataError::NoRoom);
                     return self.open[0];
                 }
-                // Slow or stuck: the next one tells.
+                // The next proposal shows whether this one is slow or blocked.
                 Some((_, Ok(_))) | None => {}
             }
         }

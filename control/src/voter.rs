@@ -2,8 +2,8 @@
 //!
 //! Owns: the order of writing, handing over and applying.
 //! Never: answers or delivers; `service` does.
-//! Invariants: nothing is applied before its writes are durable; a failed write ends everything; what finds no room
-//! waits, and nothing is proposed meanwhile.
+//! Invariants: nothing is applied before its writes are durable; a failed write is fatal; a write
+//! that runs out of space waits, and nothing is proposed meanwhile.
 //! Source: docs/design/metadata.md#raft, docs/design/storage.md#disk-failures.
 
 use std::rc::Rc;
@@ -35,12 +35,12 @@ const HEARTBEAT_TICKS: usize = 2;
 /// A write that takes longer is worth a warning.
 const STALL_WARNING: Duration = Duration::from_secs(2);
 
-/// What committed since it was last asked for.
+/// The entries committed since the last poll.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
-    /// What changed, in order.
+    /// The changes, in order.
     pub(crate) changes: Vec<Change>,
-    /// What each command gave, by where it stood.
+    /// The result of each command, by log position.
     pub(crate) results: Vec<(Position, MetadataResult)>,
 }
 
@@ -48,18 +48,18 @@ pub(crate) struct Progress {
 pub(crate) struct Voter {
     runtime: Rc<Runtime>,
     host: RaftHost,
-    /// Away while a write is under way on the helper thread.
+    /// `None` while the helper thread writes.
     directory: Option<RaftDirectory>,
     image: Arc<Image>,
     stall_fence: Duration,
-    /// Entries that find no room.
+    /// Entries that wait for disk space.
     stuck: Option<Stuck<Ready>>,
-    /// A snapshot that finds no room; entries go on without it.
+    /// A snapshot that waits for disk space; entries go on without it.
     stuck_snapshot: Option<Stuck<()>>,
 }
 
 impl Voter {
-    /// Opens the directory, judges what is in it, loads the snapshot. Blocks.
+    /// Opens the directory, validates it and loads the snapshot. Blocks.
     pub(crate) fn open(config: &ControlConfig, runtime: Rc<Runtime>) -> Result<Self, ControlError> {
         let identity = identity(config.broker.broker, &config.broker.cluster_id);
         let first = bootstrap(&identity, &[identity.node]);
@@ -113,7 +113,7 @@ impl Voter {
         self.host.propose(data)
     }
 
-    /// Who has the metadata log, and how far.
+    /// The replicas of the metadata log and their progress.
     pub(crate) fn quorum(&self) -> QuorumView {
         let (voters, observers) = self
             .host
@@ -141,19 +141,19 @@ impl Voter {
         self.stuck.is_some()
     }
 
-    /// What found no room last.
+    /// The last out-of-space error.
     pub(crate) fn stuck_cause(&mut self) -> Option<ControlError> {
         self.stuck.take().map(|stuck| stuck.cause)
     }
 
-    /// When [`Self::drive`] will try again what found no room.
+    /// When [`Self::drive`] retries the blocked writes.
     pub(crate) fn next_retry(&self) -> Option<Retry> {
         let entries = self.stuck.as_ref().map(|stuck| stuck.retry);
         let snapshot = self.stuck_snapshot.as_ref().map(|stuck| stuck.retry);
         entries.into_iter().chain(snapshot).min()
     }
 
-    /// Does everything that is to be done: writes, applies, takes a snapshot if one is due.
+    /// Writes and applies pending entries, and takes a snapshot if one is due.
     pub(crate) async fn drive(&mut self) -> Result<Progress, Fatal> {
         let mut progress = Progress::default();
         if let Some(stuck) = self.stuck.take() {
@@ -230,7 +230,7 @@ impl Voter {
         Ok(())
     }
 
-    /// Without room it waits: the log goes on, as long as there is room for that.
+    /// Writes a snapshot. On a full disk it waits, while the log continues as long as it has space.
     async fn write_snapshot(&mut self, writes: Vec<Write>) -> Result<(), Fatal> {
         if let Some(left) = self.write(writes).await? {
             tracing::warn!(cause = %left.cause, "no room for a snapshot of the metadata: it will be retried");
@@ -249,7 +249,8 @@ impl Voter {
         }
     }
 
-    /// Waits for a write. One that does not come back is as bad as one that fails: nobody knows what the device holds.
+    /// Waits for a write. A timeout counts as a failure, because the state on the device is
+    /// unknown.
     async fn in_time<T>(&self, mut work: Work<T>) -> Result<T, Fatal> {
         let warning = STALL_WARNING.min(self.stall_fence);
         if let Some(done) = work.wait(warning).await {
@@ -270,7 +271,8 @@ impl Voter {
         Ok(done)
     }
 
-    /// Writes on the helper thread, so that the executor stays free; gives back what found no room.
+    /// Writes on the helper thread, so that the executor stays free; returns the writes that ran
+    /// out of space.
     async fn write(&mut self, mut writes: Vec<Write>) -> Result<Option<Stuck<()>>, Fatal> {
         if writes.is_empty() {
             return Ok(None);

@@ -1,7 +1,7 @@
-//! Writes that wait for room on the device.
+//! Writes that wait for disk space.
 //!
-//! Owns: what is left of them, and when they are tried again.
-//! Never: tries anything.
+//! Owns: the remaining writes and their retry time.
+//! Never: performs a write.
 //! Invariants: they are tried at most once per [`INTERVAL`], however many proposals come.
 //! Source: docs/design/storage.md#disk-failures.
 #![expect(
@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct Retry(Instant);
 
 impl Retry {
-    /// Whether it is time.
+    /// Whether a retry is due.
     pub(crate) fn is_due(self) -> bool {
         self.left().is_zero()
     }
@@ -34,7 +34,7 @@ impl Retry {
     }
 }
 
-/// Writes of which the first found no room, and what follows them.
+/// Writes blocked by a full disk, and their continuation.
 #[derive(Debug)]
 pub(crate) struct Stuck<T> {
     /// In order.
@@ -43,7 +43,7 @@ pub(crate) struct Stuck<T> {
     pub(crate) then: T,
     /// When to try again.
     pub(crate) retry: Retry,
-    /// What was tried, and the answer.
+    /// The failed operation and its error.
     pub(crate) cause: ControlError,
 }
 
@@ -57,7 +57,7 @@ impl Stuck<()> {
         }
     }
 
-    /// The same with something that follows.
+    /// Attaches a continuation.
     pub(crate) fn before<T>(self, then: T) -> Stuck<T> {
         let Self {
             writes,

@@ -149,7 +149,7 @@ impl Verifier {
         }
     }
 
-    /// Of a password.
+    /// The verifier of a password.
     #[must_use]
     pub fn of_password(hash: Hash, password: &[u8], salt: &[u8]) -> Self {
         let salted = Zeroizing::new(hash.salted(password, salt, ITERATIONS));

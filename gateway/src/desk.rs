@@ -155,7 +155,7 @@ impl Desk {
     /// The data cores, asked with every right. A request uses `Visitor::cores` instead.
     ///
     /// # Errors
-    /// There is none: the broker does not serve yet.
+    /// The broker does not serve yet.
     pub(crate) fn cores_as_broker(&self) -> Result<Rc<Cores>, Problem> {
         if let Some(cores) = self.cores.get() {
             return Ok(Rc::clone(cores));

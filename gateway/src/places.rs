@@ -18,7 +18,7 @@ use crate::cores::Cores;
 /// Parses a position.
 ///
 /// # Errors
-/// It is none of the forms.
+/// The text is not a valid position.
 pub(crate) fn parse(text: &str) -> Result<Position, Problem> {
     // In a URL a plus is a space, and people write `from=+5`.
     let after_start = text.strip_prefix(' ').map(|rest| format!("+{rest}"));

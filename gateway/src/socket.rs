@@ -48,7 +48,7 @@ use crate::state::Phase;
 use crate::{records, routes, topics, untaken};
 use subscription::Subscription;
 
-/// What both sides speak; a client may name it.
+/// The WebSocket subprotocol, which a client may name.
 const PROTOCOL: &str = "rapidmq.v1+json";
 /// Idle time before a ping. After twice this time the client counts as gone.
 const SILENCE_MAX: Duration = Duration::from_secs(15);

@@ -139,7 +139,7 @@ impl Code {
     }
 }
 
-/// Of a missing right.
+/// The code for a missing right.
 pub(crate) const fn denied(denied: Denied) -> Code {
     match denied.kind {
         ResourceKind::Topic => Code::TopicAuthorizationFailed,
@@ -222,7 +222,7 @@ pub(crate) fn batch(error: &BatchError) -> Code {
     }
 }
 
-/// Of an append.
+/// The code for an error of an append.
 pub(crate) fn append(error: &AppendError) -> Code {
     match error {
         AppendError::Partition(error) => partition(error),
@@ -253,7 +253,7 @@ pub(crate) fn read(error: &ReadError) -> Code {
     }
 }
 
-/// Of a truncation at the front.
+/// The code for an error of a truncation at the front.
 pub(crate) fn delete_records(error: &DeleteRecordsError) -> Code {
     match error {
         DeleteRecordsError::Read(error) => read(error),
@@ -262,7 +262,7 @@ pub(crate) fn delete_records(error: &DeleteRecordsError) -> Code {
     }
 }
 
-/// Of a metadata change or lookup.
+/// The code for an error of a metadata change or lookup.
 pub(crate) fn metadata(error: &MetadataError) -> Code {
     match error {
         MetadataError::Denied(right) => denied(*right),
@@ -286,7 +286,7 @@ pub(crate) fn metadata(error: &MetadataError) -> Code {
     }
 }
 
-/// Of a consumer-group command.
+/// The code for an error of a consumer-group command.
 pub(crate) fn group(error: GroupError) -> Code {
     match error {
         GroupError::Denied(right) => denied(right),

@@ -223,9 +223,9 @@ pub(crate) enum Step {
 
 /// Collects the response to a request. The most frequent kind is stored inline.
 pub(crate) enum Work {
-    /// Of a produce request.
+    /// For a produce request.
     Appends(Appends),
-    /// Of any other.
+    /// For any other request.
     Other(Box<dyn Gather>),
 }
 

@@ -126,7 +126,7 @@ struct LoginSession {
     /// Requests and their bytes that were taken here since the last success.
     requests: u32,
     bytes: usize,
-    /// Of the first login.
+    /// The deadline of the first login.
     deadline: Option<Instant>,
 }
 

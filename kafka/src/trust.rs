@@ -18,7 +18,7 @@ const SAMPLE: u8 = 64;
 /// The trust that a connection has earned.
 #[derive(Debug, Default)]
 pub(crate) struct Trust {
-    // Of the codec used last; a client rarely changes it.
+    // Applies to the codec used last; a client rarely changes it.
     codec: Option<Compression>,
     proofs: u8,
     since_look: u8,

@@ -74,9 +74,9 @@ pub struct Metric {
 /// The current value of a cell.
 #[derive(Clone, Copy, Debug)]
 pub enum Value<'a> {
-    /// Of a counter or a gauge.
+    /// The value of a counter or a gauge.
     Number(u64),
-    /// Of a histogram.
+    /// The value of a histogram.
     Durations(&'a Durations),
 }
 

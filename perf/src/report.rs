@@ -51,7 +51,7 @@ pub struct Latency {
 }
 
 impl Latency {
-    /// Of a histogram of nanoseconds; `None` if it is empty.
+    /// The percentiles of a histogram of nanoseconds; `None` if it is empty.
     #[must_use]
     pub fn of(histogram: &Histogram<u64>) -> Option<Self> {
         let at = |quantile| float(histogram.value_at_quantile(quantile)) / 1e3;
@@ -141,7 +141,7 @@ pub struct RunReport {
 }
 
 impl RunReport {
-    /// Of a run of the engine.
+    /// The report of a run of the engine.
     #[must_use]
     pub fn of(load: &Load, outcome: &Outcome, usage: Usage) -> Self {
         let measured = &outcome.measured;

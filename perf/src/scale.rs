@@ -116,7 +116,7 @@ pub struct Step {
 }
 
 impl Step {
-    /// Of a run.
+    /// The step for a run.
     #[must_use]
     pub fn of(pattern: Pattern, load: &Load, cores: Option<usize>, report: &RunReport) -> Self {
         let latency = report.end_to_end.as_ref().or(report.response.as_ref());

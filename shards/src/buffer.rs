@@ -2,8 +2,8 @@
 //!
 //! Owns: 4 KiB-aligned memory in size classes, reused within one core; huge pages for large writes.
 //! Never: hands out uninitialised memory or memory that the kernel still has.
-//! Invariants: what is kept for reuse is bounded; a buffer dropped on another core comes home through a
-//! bounded channel or is freed.
+//! Invariants: the pool is bounded; a buffer dropped on another core returns through a bounded
+//! channel or is freed.
 //! Source: docs/design/runtime.md#disk, docs/performance-method.md#rulers.
 #![expect(unsafe_code, reason = "views aligned blocks as bytes")]
 
@@ -32,12 +32,12 @@ const CLASSES: [usize; 9] = [
 ];
 /// Bytes kept for reuse per class.
 const KEPT_BYTES_PER_CLASS: usize = 2 << 20;
-/// Writes above this use a huge page: the kernel and the device are told of one piece of memory instead of one for
-/// every 4 KiB.
+/// Writes above this use a huge page: the kernel and the device get one contiguous range instead of
+/// one for every 4 KiB.
 const ORDINARY_BYTES_MAX: usize = 64 << 10;
 /// Huge pages of one core at most, in use and kept. Writes beyond them use ordinary memory.
 const HUGE_MAX: usize = 16;
-/// Read buffers that may wait in the channel on their way home.
+/// Capacity of the channel that returns read buffers to their core.
 const RETURNS_MAX: usize = 256;
 
 #[derive(Clone)]
@@ -52,7 +52,7 @@ pub(crate) struct AlignedBuffer {
     memory: Memory,
 }
 
-/// Where a buffer lies.
+/// The backing memory of a buffer.
 enum Memory {
     /// On the heap.
     Ordinary(Box<[Block]>),
@@ -152,7 +152,7 @@ impl AlignedBuffer {
 pub(crate) struct Pool {
     classes: [Vec<AlignedBuffer>; CLASSES.len()],
     huge: Vec<AlignedBuffer>,
-    /// Those in use and those kept.
+    /// Huge pages in use or pooled.
     huge_count: usize,
     returns: Receiver<AlignedBuffer>,
     home: Sender<AlignedBuffer>,

@@ -50,7 +50,7 @@ fn read_monotonic() -> std::time::Instant {
     std::time::Instant::now()
 }
 
-/// Reads the wall clock, for what happens before the cores run.
+/// Reads the wall clock, for use before the cores run.
 #[expect(
     clippy::disallowed_methods,
     reason = "the shell's one reading of the wall clock"

@@ -202,7 +202,7 @@ impl DirectDisk {
         }
     }
 
-    /// Takes what the helper did.
+    /// Handles a result from the file thread.
     pub(crate) fn file_done(&mut self, done: FileDone) -> Ended {
         if let Some((key, file)) = done.opened {
             let previous = self.files.insert(key, file);
@@ -233,7 +233,7 @@ impl DirectDisk {
         (write.id, outcome)
     }
 
-    /// Takes the completion of a read; a short one inside the file is continued.
+    /// Handles the completion of a read; a short one inside the file is continued.
     ///
     /// # Errors
     /// The ring refuses submissions altogether.
@@ -275,13 +275,14 @@ impl DirectDisk {
         !self.ready.is_empty()
     }
 
-    /// Whether a read is on its way; writes are watched by the store.
+    /// Whether a read is in flight; writes are watched by the store.
     pub(crate) fn has_reads_out(&self) -> bool {
         self.reads_out > 0
     }
 
-    /// How long the pump may poll for completions: without bound if no write is out, else about the time
-    /// a write usually takes, because polling longer starves the kernel worker that completes it.
+    /// How long the pump may poll for completions: without bound if no write is in flight, else
+    /// about the time a write usually takes, because polling longer starves the kernel worker that
+    /// completes it.
     pub(crate) fn poll_bound(&self) -> Option<Duration> {
         (self.writes_out > 0).then_some(self.write_time)
     }

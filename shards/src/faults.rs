@@ -1,6 +1,6 @@
 //! Faults that the power-cut tests must notice; nothing without the feature `fault-injection`.
 //!
-//! Owns: which promise about the device is broken on purpose.
+//! Owns: deliberate violations of durability.
 //! Never: exists in a release build, or breaks anything unless the environment asks for it by name.
 //! Invariants: without the feature every write is durable when it is answered, and every directory is synced.
 //! Source: docs/design/testing.md#crashes-and-power-cuts.
@@ -14,7 +14,7 @@ pub(crate) const fn write_flags() -> i32 {
     libc::RWF_DSYNC
 }
 
-/// Whether names in directories are left to the file system.
+/// Whether directory syncs are skipped.
 #[cfg(not(feature = "fault-injection"))]
 pub(crate) const fn skips_directory_sync() -> bool {
     false
@@ -27,7 +27,7 @@ pub(crate) use injected::{skips_directory_sync, write_flags};
 mod injected {
     use std::sync::LazyLock;
 
-    /// What the process breaks on purpose.
+    /// The injected fault.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     enum Fault {
         AckBeforeFlush,
@@ -56,7 +56,7 @@ mod injected {
         }
     }
 
-    /// Whether names in directories are left to the file system.
+    /// Whether directory syncs are skipped.
     pub(crate) fn skips_directory_sync() -> bool {
         *FAULT == Some(Fault::SkipDirectorySync)
     }

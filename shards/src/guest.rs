@@ -1,8 +1,8 @@
-//! A thread beside the data cores that asks them, such as the one that serves HTTP.
+//! Guests: threads that send commands to the data cores, such as the HTTP thread.
 //!
 //! Owns: two rings per core, one for commands and one for replies; the thread's end ([`Guest`]) and the core's ([`Seat`]).
 //! Never: lets a core wait: a reply has its slot before its command is taken.
-//! Invariants: commands of one core that are unanswered never exceed the slots of its replies.
+//! Invariants: a core's unanswered commands never exceed its reply slots.
 //! Source: docs/design/gateway.md#structure; ADR-0009 for the protocol of sleeping and waking.
 
 use std::os::fd::{AsFd, BorrowedFd};
@@ -17,10 +17,10 @@ use rtrb::{Consumer, Producer, PushError, RingBuffer};
 use crate::clock::Clock;
 use crate::waker::Waker;
 
-/// A command, and whose rights count for it.
+/// A command and its principal.
 type Asked = (Origin, Arc<Principal>, Command);
 
-/// The way to one core and back.
+/// The two rings to and from one core.
 #[derive(Debug)]
 struct Link {
     commands: Producer<Asked>,
@@ -35,7 +35,7 @@ pub struct Guest {
     links: Vec<Link>,
     waker: Arc<Waker>,
     clock: Clock,
-    /// Where replies are looked for next, so that no core starves the others.
+    /// The core to poll next, so that no core starves the others.
     next: usize,
 }
 
@@ -48,7 +48,7 @@ pub(crate) struct Seat {
     has_answered: bool,
 }
 
-/// A guest of the cores that these wakers wake, and the seats of the cores, in order.
+/// Creates a guest and one seat per waker, in order.
 pub(crate) fn between(cores: &[Arc<Waker>], clock: Clock) -> std::io::Result<(Guest, Vec<Seat>)> {
     let waker = Arc::new(Waker::of_thread()?);
     let (links, seats) = cores
@@ -80,7 +80,7 @@ pub(crate) fn between(cores: &[Arc<Waker>], clock: Clock) -> std::io::Result<(Gu
     Ok((guest, seats))
 }
 
-/// Readable once there are replies after [`Submit::begin_wait`]; whoever waits reads its eight bytes.
+/// Readable once there are replies after [`Submit::begin_wait`]; the waiter reads its eight bytes.
 impl AsFd for Guest {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.waker.as_fd()
@@ -169,7 +169,7 @@ impl Seat {
         self.has_answered = true;
     }
 
-    /// The guest, if it must be woken for what it was answered.
+    /// The guest's waker, if new replies require waking it.
     pub(crate) fn claim_wakeup(&mut self) -> Option<Arc<Waker>> {
         let has_answered = std::mem::take(&mut self.has_answered);
         (has_answered && self.guest.claim_wakeup()).then(|| Arc::clone(&self.guest))

@@ -1,8 +1,8 @@
-//! What this process may have of the machine.
+//! Resource limits of the process.
 //!
 //! Owns: the limits a broker needs, raised as far as the process may.
-//! Never: goes by what a later failure looks like: what is lacking is found out before anything is started.
-//! Invariants: an error names what there is and what is needed.
+//! Never: infers a missing resource from a later failure; it checks before anything starts.
+//! Invariants: an error names the available and the required amount.
 //! Source: getrlimit(2), io_uring_setup(2); docs/design/storage.md#layout (open files).
 
 use std::io;
@@ -24,15 +24,15 @@ pub enum MachineError {
     /// Rings and their buffers are locked memory.
     #[error("this process may lock {} bytes of memory, and io_uring needs {}", .0.allowed, .0.needed)]
     LockedMemory(Limit),
-    /// Every connection and every open segment is one.
+    /// Every connection and every open segment needs a descriptor.
     #[error("this process may have {} open files and needs {} at least", .0.allowed, .0.needed)]
     OpenFiles(Limit),
-    /// The kernel, or a sandbox, does not give a ring.
+    /// The kernel or a sandbox refuses io_uring.
     #[error("io_uring: {0}")]
     Ring(#[source] io::Error),
 }
 
-/// What a process may have of something, and what a broker needs of it.
+/// The available and the required amount of a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limit {
     /// At most.
@@ -60,7 +60,8 @@ impl Limit {
         }
     }
 
-    /// How many may be taken before a connection is refused: the last quarter is for journals and segments.
+    /// Descriptors in use at which connections are refused: the last quarter is for journals and
+    /// segments.
     pub(crate) fn for_connections(self) -> u64 {
         self.allowed / 4 * 3
     }
@@ -98,7 +99,7 @@ fn raise_limit(resource: Resource, limit: Limit) -> Result<(), Limit> {
     if limit.suffices() { Ok(()) } else { Err(limit) }
 }
 
-/// What the process may raise its limit to.
+/// The hard limit.
 fn hard(resource: Resource) -> u64 {
     getrlimit(resource).maximum.unwrap_or(u64::MAX)
 }

@@ -1,8 +1,9 @@
-//! What other threads than data cores send to a data core.
+//! Messages to a data core from threads that are not data cores.
 //!
 //! Owns: one bounded queue per core and its sending side, which is the core's [`CorePort`].
 //! Never: is used by data cores; they have the mesh.
-//! Invariants: letters of one sender arrive in order; a send may wait for room, a receive never waits.
+//! Invariants: messages of one sender arrive in order; a send may wait for room, a receive never
+//! waits.
 //! Source: docs/design/runtime.md#threads.
 
 use std::fs::File;
@@ -17,17 +18,17 @@ use storage::{FileKey, IoId, IoOutcome};
 
 use crate::waker::Waker;
 
-/// Letters that may wait for one core. The control core and the file helper wait beyond it.
+/// Mailbox capacity. The control core and the file thread block when it is full.
 const LETTERS_MAX: usize = 1024;
 
-/// One letter.
+/// One message.
 #[derive(Debug)]
 pub(crate) enum Letter {
     /// From the control core or main.
     Control(CoreMessage),
     /// From the file helper.
     File(Box<FileDone>),
-    /// What came of a connection's job.
+    /// The result of a connection's job.
     Parcel(ConnectionId, Parcel),
     /// An event of the process for the audit log.
     Audit(Box<AuditEvent>),
@@ -53,7 +54,7 @@ pub(crate) struct Mailbox {
 }
 
 impl Mailbox {
-    /// The next letter, if there is one.
+    /// The next message, if there is one.
     pub(crate) fn try_receive(&self) -> Option<Letter> {
         self.letters.try_recv().ok()
     }
@@ -72,7 +73,7 @@ pub(crate) struct MailSlot {
 }
 
 impl MailSlot {
-    /// Hands a letter over and wakes the core. A core that ended takes no letters; that is not an error.
+    /// Sends a message and wakes the core. Sending to an ended core is not an error.
     pub(crate) fn send(&self, letter: Letter) {
         if self.letters.send(letter).is_ok() {
             self.waker.wake();

@@ -23,18 +23,18 @@ mod tests;
 /// One message.
 #[derive(Debug)]
 pub(crate) enum MeshMessage {
-    /// To the owner of what the command names.
+    /// A command for the core that owns its target.
     Command {
         /// Where the reply goes.
         origin: Origin,
-        /// What is asked.
+        /// The command.
         command: Command,
     },
     /// Back to the core that owns the connection.
     Reply {
-        /// Where to.
+        /// The destination.
         origin: Origin,
-        /// What.
+        /// The reply.
         reply: Reply,
     },
 }
@@ -130,7 +130,7 @@ impl Mesh {
         self.links.len()
     }
 
-    /// Queues a message for another core; it is on its way after [`Self::flush`].
+    /// Queues a message for another core; it is sent after [`Self::flush`].
     ///
     /// # Panics
     /// If `to` is this core or no core at all: the router never says so.
@@ -156,7 +156,7 @@ impl Mesh {
         self.links.get_mut(from)?.as_mut()?.incoming.pop().ok()
     }
 
-    /// The oldest messages from one peer, so many at most; they stay where they are.
+    /// Peeks at a bounded number of the oldest messages from one peer.
     pub(crate) fn waiting(&mut self, from: usize, count: usize) -> Option<Waiting<'_>> {
         let incoming = &mut self.links.get_mut(from)?.as_mut()?.incoming;
         let count = incoming.slots().min(count);
@@ -181,7 +181,7 @@ impl Mesh {
             .any(|link| !link.incoming.is_empty())
     }
 
-    /// Whether a peer's ring was full: it must be tried again soon, nobody wakes us for it.
+    /// Whether a peer's ring was full. The caller must retry soon, because no wake-up follows.
     pub(crate) fn has_overflow(&self) -> bool {
         self.links
             .iter()

@@ -1,10 +1,10 @@
 //! Connections of one data core.
 //!
 //! Owns: every connection accepted by this core, its buffers, its memory reservation and its timers.
-//! Never: reads ahead of what was reserved (A9), or keeps a connection that makes no progress.
-//! Invariants: at most one receive and one send of a connection are with the kernel; a closed
-//! connection is forgotten at once, what the kernel still has keeps its descriptor open until it ends; every session
-//! hears of its end once.
+//! Never: reads beyond its memory reservation (A9), or keeps a connection that makes no progress.
+//! Invariants: a connection has at most one receive and one send in flight; a closed connection is
+//! removed at once, and pending operations keep its descriptor open; every session is notified of
+//! its close once.
 //! Source: ARCHITECTURE.md#produce, docs/design/runtime.md#limits, docs/design/runtime.md#overload.
 
 use std::collections::VecDeque;
@@ -46,12 +46,12 @@ use lobby::{Arrival, Lobby};
 use report::Reporter;
 use timers::Timers;
 
-/// What a network side is told at birth.
+/// Network settings of one core.
 #[derive(Clone)]
 pub(crate) struct NetConfig {
     /// This core.
     pub(crate) shard: ShardId,
-    /// How many there are.
+    /// The number of cores.
     pub(crate) shards: u16,
     /// One per listener.
     pub(crate) doors: Vec<Door>,
@@ -59,11 +59,11 @@ pub(crate) struct NetConfig {
     pub(crate) memory_bytes: usize,
     /// Descriptors of the process that may be in use when a connection comes; the others are for files.
     pub(crate) descriptors_max: u64,
-    /// Who does what is too long for this core.
+    /// Runs work that is too slow for this core.
     pub(crate) jobs: JobSlot,
-    /// Where this core counts.
+    /// This core's metrics.
     pub(crate) meters: CoreMeters,
-    /// Where connections are charged.
+    /// Quota accounting.
     pub(crate) till: Option<Rc<dyn Till>>,
     /// The guard of this core.
     pub(crate) authorizer: Option<Rc<dyn Authorizer>>,
@@ -145,13 +145,13 @@ impl Net {
         if self.count >= CONNECTIONS_PER_SHARD_MAX {
             return self.refuse("connection limit of this core reached", now);
         }
-        // The kernel gives the lowest free number, so that as many are in use. Without one for the next journal file the
-        // broker would have to end.
+        // The kernel assigns the lowest free descriptor, so its number shows how many are in use.
+        // The broker would have to exit if none were left for the next journal file.
         if u64::try_from(socket.as_raw_fd()).is_ok_and(|used| used >= self.config.descriptors_max) {
             return self.refuse("too many open files: allow more, `ulimit -n`", now);
         }
         let (Ok(peer), Ok(local)) = (socket.peer_addr(), socket.local_addr()) else {
-            // It was reset before we came to it.
+            // The client has already reset the connection.
             return;
         };
         let wait = self.wait_of(peer, now.instant);
@@ -225,7 +225,8 @@ impl Net {
         self.touch(id);
     }
 
-    /// How long a new connection waits for its end, because there were too many from its address; zero if it may stay.
+    /// How long to hold a connection that exceeds its address's rate before closing it; zero if it
+    /// is admitted.
     fn wait_of(&self, peer: SocketAddr, now: Instant) -> Duration {
         let till = self.config.till.as_ref().filter(|till| till.edition() > 0);
         let wait = till.map_or(Duration::ZERO, |till| till.admit(now, peer.ip()));
@@ -236,19 +237,19 @@ impl Net {
         wait
     }
 
-    /// Closes connections that were turned away and have waited long enough.
+    /// Closes connections that were refused and have waited long enough.
     pub(crate) fn close_held(&mut self, now: Instant) {
         self.held.close_due(now);
     }
 
-    /// Whether the time that the core works for connections is charged to anybody.
+    /// Whether any request-time quota is set.
     #[inline]
     pub(crate) fn charges_work(&self) -> bool {
         let till = self.config.till.as_ref();
         till.is_some_and(|till| till.charges_work())
     }
 
-    /// The core worked so long for a connection.
+    /// Charges core time to a connection.
     pub(crate) fn worked(&mut self, id: ConnectionId, worked: Duration) {
         if let Some(connection) = self.find_connection(id) {
             connection.worked(worked);
@@ -316,7 +317,7 @@ impl Net {
         self.touch(id);
     }
 
-    /// Feeds what came of a connection's job, if that still exists.
+    /// Feeds the result of a connection's job, if that still exists.
     pub(crate) fn outcome(&mut self, id: ConnectionId, outcome: Parcel, turn: &mut Turn<'_>) {
         if let Some(connection) = self.find_connection(id) {
             connection.outcome(outcome, turn);
@@ -372,7 +373,7 @@ impl Net {
         timers.into_iter().flatten().min()
     }
 
-    /// Ends every connection as soon as what it was already answered is sent; accepts no more.
+    /// Stops accepting, and closes each connection once its queued responses are sent.
     pub(crate) fn begin_stop(&mut self) {
         self.is_stopping = true;
         for index in 0..self.slots.len() {
@@ -388,7 +389,7 @@ impl Net {
         }
     }
 
-    /// Starts what the touched connections are ready for: sends, receives, timers.
+    /// Starts the pending sends, receives and timers of touched connections.
     ///
     /// # Errors
     /// The ring refuses submissions altogether.
@@ -485,8 +486,8 @@ impl Net {
         self.ended.push_back(connection);
     }
 
-    /// Tells the session of the next ended connection, however it ended, that its client is gone; gives the connection
-    /// whose commands these are.
+    /// Notifies the session of the next closed connection. Returns that connection's id, for the
+    /// commands that the session emits.
     pub(crate) fn poll_ended(&mut self, turn: &mut Turn<'_>) -> Option<ConnectionId> {
         let mut connection = self.ended.pop_front()?;
         connection.abandon(turn);
@@ -506,7 +507,7 @@ impl Drop for Net {
     }
 }
 
-/// What a connection needs while it handles one event.
+/// The context in which a connection handles one event.
 #[derive(Debug)]
 pub(crate) struct Turn<'a> {
     /// The time of this round.
@@ -523,7 +524,7 @@ impl std::fmt::Debug for Net {
     }
 }
 
-/// Keeps the factory's type out of the way of `Debug`.
+/// Omits the session factory.
 impl std::fmt::Debug for NetConfig {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("NetConfig")

@@ -41,14 +41,14 @@ use crate::waker::Waker;
 use crate::watchdog::Heartbeat;
 use park::Spin;
 
-/// A turn of this length is worth a look: it kept clients waiting.
+/// A round this long is reported, because it delayed clients.
 const LONG_ROUND: Duration = Duration::from_millis(1);
-/// Pause before accepting again after an accept failed, for example for want of descriptors.
+/// Pause before accepting again after an accept failed, for example for lack of descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long answers may still be sent after the machine stopped.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// What a core tells main.
+/// A core's report to the main thread.
 #[derive(Clone, Debug)]
 pub enum Report {
     /// Its orderly stop is complete.
@@ -59,7 +59,8 @@ pub enum Report {
 
 /// The pure machine a core runs; [`broker::Shard`] in production.
 pub trait Machine {
-    /// Shows what it is about to be fed, of which [`COMMANDS_AHEAD`] count: it may read beforehand what they need.
+    /// Announces upcoming commands, so that the machine can prefetch state for the first
+    /// [`COMMANDS_AHEAD`].
     fn prefetch<'a>(&self, commands: impl Iterator<Item = &'a Command>) {
         drop(commands);
     }
@@ -72,7 +73,7 @@ pub trait Machine {
     fn poll_output(&mut self) -> Option<Output>;
     /// When `Input::Timeout` is next due.
     fn poll_timeout(&self) -> Option<Instant>;
-    /// Puts where it counts among the cells of its core.
+    /// Registers its metrics with those of its core.
     fn show_meters(&self, core: &mut CoreMeters) {
         let _ = core;
     }
@@ -80,7 +81,8 @@ pub trait Machine {
     fn guard(&self) -> Option<Rc<Guard>> {
         None
     }
-    /// Judges a command that the guard does not clear at once, and returns what may go to the owner.
+    /// Authorizes a command off the guard's fast path, and returns the part that may go to the
+    /// owner.
     fn guard_command(
         &mut self,
         now: Now,
@@ -91,7 +93,7 @@ pub trait Machine {
         let _ = (now, origin, guest);
         Some(command)
     }
-    /// Where connections of its core are charged; `None` if nobody is.
+    /// The core's quota accounting, if any.
     fn till(&self) -> Option<Rc<dyn Till>> {
         None
     }
@@ -137,7 +139,7 @@ impl Machine for broker::Shard {
     }
 }
 
-/// Everything one core works with.
+/// The components of one core.
 pub(crate) struct Parts<M> {
     pub(crate) machine: M,
     pub(crate) ring: Ring,
@@ -157,18 +159,18 @@ pub(crate) struct Parts<M> {
     pub(crate) meters: Arc<PumpMeters>,
 }
 
-/// How far an orderly stop is.
+/// The phase of an orderly stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stop {
-    /// Nobody asked for it.
+    /// No stop was requested.
     No,
-    /// The machine writes what it has.
+    /// The machine is flushing.
     Asked,
     /// The machine is done; answers are sent until then at the latest.
     Lingering(Instant),
     /// Reported; other cores may still need this one.
     Reported,
-    /// Main said so.
+    /// The main thread ordered the loop to exit.
     Leave,
 }
 
@@ -194,7 +196,7 @@ pub(crate) struct Pump<M> {
     proposals: VecDeque<Proposal>,
     // By door; none once the stop has begun.
     listeners: Vec<Rc<TcpListener>>,
-    // The doors without an accept in the ring, and when each gets one.
+    // The listeners without an accept in the ring, and when each gets one.
     accepts: Vec<(Instant, usize)>,
     // The machine was fed after this round's `RoundEnd`.
     is_behind: bool,
@@ -203,12 +205,12 @@ pub(crate) struct Pump<M> {
     stop: Stop,
     reports: Sender<Report>,
     meters: Arc<PumpMeters>,
-    // Since when the time it works is not counted yet; `None` while it rests.
+    // Start of the busy time not yet counted; `None` while idle.
     works_since: Option<Instant>,
 }
 
 impl<M: Machine> Pump<M> {
-    /// A pump that has not turned yet.
+    /// A pump that has not run yet.
     pub(crate) fn new(parts: Parts<M>) -> Self {
         let now = parts.clock.now();
         Self {
@@ -288,7 +290,7 @@ impl<M: Machine> Pump<M> {
         self.meters.rounds.add(1);
     }
 
-    /// Counts the work until `now`; what follows is rest.
+    /// Counts busy time up to `now` and starts an idle period.
     fn count_work(&mut self, now: Instant) {
         if let Some(since) = self.works_since.take() {
             let worked = now.since(since);
@@ -381,7 +383,7 @@ impl<M: Machine> Pump<M> {
                 Duration::ZERO
             }
             Err(libc::ECANCELED) if self.listeners.is_empty() => return,
-            // The client gave up before we came to it.
+            // The client disconnected before the accept.
             Err(libc::ECONNABORTED | libc::EINTR) => Duration::ZERO,
             Err(errno) => {
                 tracing::warn!(
@@ -522,7 +524,7 @@ impl<M: Machine> Pump<M> {
         Ok(())
     }
 
-    /// Sessions whose connections ended in this round call back what waits elsewhere.
+    /// Lets sessions that closed in this round cancel their parked commands.
     fn tell_ended(&mut self) -> Result<(), Fatal> {
         loop {
             let mut turn = Turn {
@@ -539,7 +541,7 @@ impl<M: Machine> Pump<M> {
         }
     }
 
-    /// What a thread beside the cores asks comes last, and is little while clients use a budget up.
+    /// Handles guest commands last, and only a few while clients exhaust a budget.
     fn take_guest(&mut self) -> Result<(), Fatal> {
         let most = if self.has_more { 1 } else { COMMANDS_MAX };
         for _ in 0..most {
@@ -620,7 +622,7 @@ impl<M: Machine> Pump<M> {
         Ok(())
     }
 
-    /// The clock, if somebody is charged for the time that the core works for him.
+    /// Reads the clock if a request-time quota is set.
     #[inline]
     fn begin_work(&self) -> Option<Instant> {
         self.net.charges_work().then(|| self.clock.instant())
@@ -694,7 +696,7 @@ impl<M: Machine> Pump<M> {
         };
         if self.net.count() == 0 || until <= self.now.instant {
             self.stop = Stop::Reported;
-            // Main may be gone already; then nobody waits for the report.
+            // The main thread may have exited; the report is then not needed.
             drop(self.reports.send(Report::Stopped(self.router.me())));
         }
     }

@@ -1,7 +1,7 @@
 //! Starting and ending the data cores.
 //!
 //! Owns: the threads of the cores, of the file helper and of the watchdog.
-//! Never: decides which machine a core runs; whoever starts the cores says how it is born.
+//! Never: decides which machine a core runs; the caller supplies its constructor.
 //! Invariants: [`start`] returns when every core is ready to serve, or none is left running.
 //! Source: docs/design/runtime.md#threads, docs/design/recovery.md#steps.
 
@@ -36,12 +36,12 @@ use crate::ring::{Reserved, Ring, Rings};
 use crate::waker::Waker;
 use crate::watchdog::{FatalFn, Heartbeat, Watchdog};
 
-/// What a machine is born from, on its own core's thread.
+/// The arguments for constructing a machine on its core's thread.
 #[derive(Clone, Copy, Debug)]
 pub struct Birth<'a> {
     /// The core.
     pub shard: ShardId,
-    /// How many there are.
+    /// The number of cores.
     pub shards: u16,
     /// The data directory of the whole process.
     pub data_dir: &'a Path,
@@ -78,9 +78,9 @@ pub struct StartConfig<M> {
     pub busy_poll: Duration,
     /// Bytes of requests in memory at a time, per core.
     pub request_bytes_max: usize,
-    /// How long a core may stand still.
+    /// How long a core may stall.
     pub stall: StallLimits,
-    /// What ends the process.
+    /// Ends the process.
     pub on_fatal: FatalFn,
 }
 
@@ -100,9 +100,9 @@ pub enum StartError {
     /// A system resource is missing.
     #[error("{what}: {source}")]
     System {
-        /// What was wanted.
+        /// The resource.
         what: &'static str,
-        /// What the system said.
+        /// The system error.
         #[source]
         source: std::io::Error,
     },
@@ -125,7 +125,7 @@ pub struct Running {
     address: SocketAddr,
     slots: Vec<MailSlot>,
     threads: Vec<JoinHandle<()>>,
-    /// Of the file helper and of whoever does jobs.
+    /// The file thread and the job threads.
     helpers: Vec<JoinHandle<()>>,
     watchdog: Watchdog,
     reports: Receiver<Report>,
@@ -159,19 +159,19 @@ impl Running {
         }
     }
 
-    /// What the cores tell main.
+    /// The cores' reports to the main thread.
     #[must_use]
     pub fn reports(&self) -> &Receiver<Report> {
         &self.reports
     }
 
-    /// Where the cores count, in shard order.
+    /// The cores' metrics, in shard order.
     #[must_use]
     pub fn meters(&self) -> &[CoreMeters] {
         &self.meters
     }
 
-    /// How one thread beside the data cores asks them; `None` from the second call on.
+    /// Takes the only guest handle; `None` on later calls.
     pub fn take_guest(&mut self) -> Option<Guest> {
         self.guest.take()
     }
@@ -206,18 +206,18 @@ impl Running {
         for slot in &self.slots {
             slot.send(Letter::Leave);
         }
-        // The helpers end when nobody can send to them any more.
+        // The helper threads end when their last sender is dropped.
         drop(self.slots);
         let threads = self.threads.into_iter().chain(self.helpers);
         let is_clean = threads
             .map(JoinHandle::join)
             .fold(true, |is_clean, ended| is_clean & ended.is_ok());
-        // Last: a core may hang on its way out.
+        // Stop the watchdog last: a core may hang while exiting.
         self.watchdog.leave() && is_clean
     }
 }
 
-/// What all cores share at their start.
+/// State shared by all cores at startup.
 #[derive(Clone)]
 struct Shared {
     shards: u16,
@@ -234,10 +234,10 @@ struct Shared {
     reports: Sender<Report>,
 }
 
-/// A core that is ready to serve, and where it counts.
+/// A core that is ready to serve, and its metrics.
 type Born = (ShardId, CoreMeters);
 
-/// What one core gets for itself.
+/// The resources of one core.
 struct Own<M> {
     shard: ShardId,
     config: CoreConfig<M>,
@@ -255,7 +255,7 @@ struct Own<M> {
 /// Starts the cores and waits until all of them are ready to serve.
 ///
 /// # Errors
-/// A core could not be born; the others were ended.
+/// A core failed to start; the others were ended.
 pub fn start<M: Machine + 'static>(config: StartConfig<M>) -> Result<Running, StartError> {
     let cores = config.cores.len();
     let (listeners, doors): (Vec<_>, _) = config.listeners.into_iter().unzip();
@@ -398,8 +398,8 @@ fn launch<M: Machine + 'static>(
     Ok(())
 }
 
-/// Spinning takes the CPU from whoever would end the wait, unless there is one CPU per busy thread: the
-/// cores, the control core and the clients' share.
+/// Spinning takes the CPU from the thread that would end the wait, unless there is one CPU per busy
+/// thread: the cores, the control core and the clients' share.
 fn effective_busy_poll(asked: Duration, cores: usize) -> Duration {
     let cpus = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     if cpus > cores + 1 {
@@ -409,14 +409,14 @@ fn effective_busy_poll(asked: Duration, cores: usize) -> Duration {
     }
 }
 
-/// Where the cores count, in shard order, once all are ready.
+/// Waits until all cores are ready and returns their metrics in shard order.
 fn await_ready(
     readiness: &Receiver<Result<Born, StartError>>,
     cores: usize,
 ) -> Result<Vec<CoreMeters>, StartError> {
     let mut born = BTreeMap::new();
     for _ in 0..cores {
-        // The channel closes early only if a core's thread died without a word.
+        // The channel closes early only if a core's thread died without reporting.
         let ended = Err(StartError::Ended(ShardId::new(0)));
         let (shard, meters) = readiness.recv().unwrap_or(ended)?;
         born.insert(shard, meters);
@@ -446,7 +446,8 @@ fn run_core<M: Machine>(own: Own<M>, shared: Shared) {
     };
     drop(ready.send(Ok((shard, meters))));
     drop(ready);
-    // The pump lives on while `on_fatal` runs: its ring waits for I/O when it goes, which may never end.
+    // Keep the pump alive while `on_fatal` runs: dropping its ring waits for I/O that may never
+    // complete.
     if let Err(fatal) = pump.run() {
         on_fatal(&fatal);
         drop(reports.send(Report::Fatal(shard, fatal)));

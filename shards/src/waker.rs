@@ -1,9 +1,10 @@
-//! Waking a core, or a thread beside the cores, that sleeps in the kernel.
+//! Wakes a core or a guest that sleeps in the kernel.
 //!
 //! Owns: the `sleeping` flag of one thread, its event descriptor and, of a core, a handle of its ring.
 //! Never: makes a system call while the core is awake.
-//! Invariants: whoever clears `sleeping` wakes; the core re-checks its queues after it set the flag,
-//! and both sides fence, so a message is either seen before parking or its sender sees the flag.
+//! Invariants: the thread that clears `sleeping` does the wake-up; the core re-checks its queues
+//! after it set the flag, and both sides fence, so a message is either seen before parking or its
+//! sender sees the flag.
 //! Source: ADR-0009, docs/design/runtime.md#mesh (cross-core).
 
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
@@ -35,7 +36,7 @@ impl Waker {
         })
     }
 
-    /// A waker of a thread that is no core and waits for the descriptor in its own way.
+    /// A waker for a guest, which polls the descriptor itself.
     pub(crate) fn of_thread() -> std::io::Result<Self> {
         let event = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
         Ok(Self {

@@ -1,10 +1,10 @@
-//! Cores seen from outside: one that does not turn.
+//! The watchdog, which detects stalled cores.
 //!
-//! Owns: the word in which each core promises its next turn, the thread that looks at these words.
+//! Owns: each core's deadline for its next round, and the thread that checks them.
 //! Never: waits for a core, or touches anything a core has: it may hang in the kernel for as long as a device
 //! does (ext4 lets the submission of a direct write wait for its own journal).
-//! Invariants: a core that waits for work is never late; time in which this process itself stood still does
-//! not count.
+//! Invariants: an idle core is never late; time in which this process itself was suspended does not
+//! count.
 //! Source: docs/design/storage.md#disk-failures (each core vouches for itself), ADR-0011 decision 4.
 
 use std::sync::Arc;
@@ -24,27 +24,28 @@ use crate::clock::Clock;
 #[cfg(test)]
 mod tests;
 
-/// Interval of looking, and the longest time between two looks that counts: more means that the process did
-/// not run.
+/// The check interval, and the most time counted between two checks. A longer gap means that the
+/// process was suspended.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Called when the process must end, on the thread that found out. Should not return for long.
+/// Called when the process must end, on the thread that detected the failure. It should end the
+/// process promptly.
 pub type FatalFn = Arc<dyn Fn(&Fatal) + Send + Sync>;
 
-/// When a core turns again at the latest, as it says itself.
+/// The deadline that a core publishes for its next round.
 #[derive(Debug)]
 pub(crate) struct Heartbeat(AtomicU64);
 
 impl Heartbeat {
-    /// Of a core that promised nothing yet.
+    /// Starts without a deadline.
     pub(crate) fn new() -> Self {
         Self(AtomicU64::new(u64::MAX))
     }
 
-    /// The core turns again at `by`; with `None`, when something arrives for it.
+    /// Publishes the deadline `by`; `None` means idle until woken.
     pub(crate) fn promise(&self, by: Option<Instant>) {
         let nanos = by.map_or(u64::MAX, Instant::as_nanos);
-        // Nothing else is read through this word, and late news only delay a verdict.
+        // The value guards no other data, and a stale read only delays a verdict.
         self.0.store(nanos, Ordering::Relaxed);
     }
 
@@ -53,14 +54,14 @@ impl Heartbeat {
     }
 }
 
-/// What a look found out about one core.
+/// The result of checking one core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Finding {
-    /// It has been late for so long.
+    /// The core is overdue by this duration.
     Late(Duration),
-    /// It turns again after it was late.
+    /// The core has recovered.
     Turns,
-    /// It has been late for longer than is bearable.
+    /// The core has exceeded the stall limit.
     Stuck(Duration),
 }
 
@@ -79,7 +80,7 @@ impl Seen {
         is_reported: false,
     };
 
-    /// Looks at what the core promises; `passed` since the last look.
+    /// Checks the core's deadline. `passed` is the time since the last check.
     fn check_heartbeat(
         &mut self,
         now: Instant,
@@ -112,10 +113,10 @@ impl Seen {
     }
 }
 
-/// A core to look at, and where it counts.
+/// A watched core and its metrics.
 pub(crate) type Watched = (Arc<Heartbeat>, Arc<PumpMeters>);
 
-/// The thread that looks; it ends when this is dropped or [`Self::leave`] is called.
+/// The watchdog thread; it ends when this is dropped or [`Self::leave`] is called.
 #[derive(Debug)]
 pub(crate) struct Watchdog {
     stop: Sender<()>,
@@ -123,10 +124,10 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    /// Looks at the cores, in shard order, from now on.
+    /// Starts watching the cores, given in shard order.
     ///
     /// # Errors
-    /// The system has no thread for it.
+    /// The thread cannot be spawned.
     pub(crate) fn start(
         beats: Vec<Watched>,
         clock: Clock,
@@ -151,7 +152,7 @@ impl Watchdog {
     }
 }
 
-/// Looks until the other end of `stopped` is gone or a core is stuck.
+/// Runs until the sender of `stopped` is dropped or a core is stuck.
 fn watch_cores(
     beats: &[Watched],
     clock: Clock,
@@ -177,7 +178,7 @@ fn watch_cores(
     None
 }
 
-/// Says what was found; what must end the process is given back.
+/// Logs a finding, and returns it if it is fatal.
 fn report_finding(shard: ShardId, finding: Finding) -> Option<Fatal> {
     match finding {
         Finding::Late(late) => {

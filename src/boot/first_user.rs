@@ -26,7 +26,7 @@ use control::FirstUserFn;
 use super::ServeConfig;
 use crate::secrets;
 
-/// His name.
+/// The first user's name.
 pub(crate) const NAME: &str = "admin";
 /// The name of the password file.
 const FILE: &str = "admin-password";

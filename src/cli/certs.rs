@@ -71,7 +71,7 @@ pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
 /// The broker's certificate in a file, or in a folder of `certs dev`.
 ///
 /// # Errors
-/// There is none.
+/// The certificate is missing.
 pub(super) fn read(path: &Path) -> Result<tls::Certificate, Failure> {
     let file = if path.is_dir() {
         &path.join(BROKER)

@@ -35,7 +35,7 @@ pub(crate) struct Check {
 /// Runs the verb.
 ///
 /// # Errors
-/// The directory is in use, is none of ours, or is damaged.
+/// The directory is in use, is not a data directory, or is damaged.
 pub(crate) fn run(args: &Check) -> Result<(), Failure> {
     let disk = shards::open_for_check(&args.data_dir).map_err(|error| refusal(args, &error))?;
     if !is_ours(&disk).unwrap_or(true) {

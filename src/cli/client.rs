@@ -50,7 +50,7 @@ pub(crate) struct Access {
 
 /// Login credentials.
 pub(crate) struct Login {
-    /// His name.
+    /// The user name.
     pub(crate) user: String,
     /// The password.
     pub(crate) password: String,

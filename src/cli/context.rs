@@ -231,7 +231,7 @@ impl Chosen {
     /// In production the user must type the resource's name or pass `--yes`.
     ///
     /// # Errors
-    /// He did not.
+    /// The user did not confirm.
     pub(crate) fn confirm(&self, what: &str, (name, is_sure): (&str, bool)) -> Result<(), Failure> {
         if !self.context.production || is_sure {
             return Ok(());

@@ -31,7 +31,7 @@ pub(crate) enum Bound {
 /// Parses a position.
 ///
 /// # Errors
-/// It is none of the forms.
+/// The text is not a valid position.
 pub(crate) fn position(text: &str) -> Result<Position, Failure> {
     Position::parse(text, clock::wall_ms()).ok_or_else(|| {
         Failure::new(Kind::Usage, format!("`{text}` is not an offset"))

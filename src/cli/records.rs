@@ -55,7 +55,7 @@ pub(crate) struct ReadRecord {
 /// The codec of that name.
 ///
 /// # Errors
-/// There is none.
+/// The codec is unknown.
 pub(crate) fn compression(name: &str) -> Result<Compression, Failure> {
     match name {
         "none" => Ok(Compression::None),

@@ -199,9 +199,9 @@ pub type Partitions = BTreeMap<String, BTreeSet<PartitionId>>;
 /// The input partitions whose state one endpoint has.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hosted {
-    /// Of active tasks.
+    /// Partitions of active tasks.
     pub active: Partitions,
-    /// Of standby tasks.
+    /// Partitions of standby tasks.
     pub standby: Partitions,
 }
 

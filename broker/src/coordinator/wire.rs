@@ -100,7 +100,7 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Of bytes in the classic form.
+    /// A reader of bytes in the classic form.
     pub const fn new(bytes: &'a [u8]) -> Self {
         Self {
             rest: bytes,

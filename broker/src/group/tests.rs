@@ -423,7 +423,7 @@ impl Bench {
         }
     }
 
-    /// What is committed for a partition of `orders`.
+    /// The committed offset for a partition of `orders`.
     pub(super) fn fetch(&mut self, partition: u32) -> Option<u64> {
         let key = TopicKey::Name("orders".into());
         let fetched = self.fetch_all(Some(vec![(key, PartitionId::new(partition))]));

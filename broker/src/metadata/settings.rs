@@ -21,7 +21,7 @@ use crate::config::BrokerConfig;
 /// Smallest segment, bytes: below it headers and padding outweigh the data.
 pub const SEGMENT_BYTES_MIN: u64 = 64 * 1024;
 
-/// Whose timestamps a topic keeps.
+/// The source of a topic's timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimestampType {
     /// The producer's.

@@ -1,7 +1,7 @@
 //! Tests of consumer groups through the shard: records become durable, are loaded again, and are refused
 //! while they load.
 //!
-//! Owns: what depends on the log of the offsets topic.
+//! Owns: the behaviour that depends on the log of the offsets topic.
 //! Never: tests the rules of a group; unit tests of `group` do.
 //! Invariants: none.
 //! Source: docs/design/kafka.md#classic-groups.

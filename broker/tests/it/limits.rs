@@ -1,6 +1,6 @@
 //! Tests of bounds, of partitions that live elsewhere, and of settings that change under load.
 //!
-//! Owns: what happens at the edges.
+//! Owns: the edge cases.
 //! Never: repeats the everyday cases of the other modules.
 //! Invariants: none.
 //! Source: ARCHITECTURE.md#invariants (A9); docs/design/kafka.md#fetch, docs/design/kafka.md#configs.

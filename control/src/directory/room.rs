@@ -1,8 +1,8 @@
-//! New files, and the room they need.
+//! Creation of files on a disk that may be full.
 //!
 //! Owns: telling lack of room from failure.
-//! Never: takes a failed flush for lack of room: what the device holds is unknown then (A10).
-//! Invariants: a file that found no room is gone again.
+//! Never: treats a failed flush as a full disk: the state on the device is then unknown (A10).
+//! Invariants: a file that ran out of space is removed.
 //! Source: docs/design/storage.md#invariants (I10), docs/design/storage.md#disk-failures.
 
 use std::fs::{self, File, OpenOptions};
@@ -17,7 +17,7 @@ use rustix::io::Errno;
 pub(super) enum Unwritten {
     /// There is no room for a new file. Nothing changed; it may be tried again.
     NoRoom(io::Error),
-    /// Anything else; what the device holds is unknown.
+    /// Any other failure; the state on the device is unknown.
     Failed(io::Error),
 }
 
@@ -51,8 +51,8 @@ pub(super) fn create_file(
     match contents(&file).map_err(judge) {
         Ok(()) => Ok(file),
         Err(unwritten) => {
-            // Nobody knows of it yet: were it still there after a crash, it would be a file whose making a crash
-            // cut short.
+            // Nothing refers to the file yet. If it survives a crash, it looks like an interrupted
+            // creation.
             drop(fs::remove_file(path));
             Err(unwritten)
         }
@@ -62,7 +62,7 @@ pub(super) fn create_file(
 /// Reserves the space of a new file, so that filling it cannot fail half-way for lack of it.
 pub(super) fn reserve(file: &File, len: u64) -> io::Result<()> {
     match fallocate(file, FallocateFlags::KEEP_SIZE, 0, len.max(1)) {
-        // Filling it finds out as well.
+        // Filling the file also detects a full disk.
         Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
         Err(errno) => Err(errno.into()),
     }

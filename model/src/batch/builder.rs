@@ -95,7 +95,7 @@ impl BatchBuilder {
         }
     }
 
-    /// Of an idempotent producer.
+    /// Marks the batch as written by an idempotent producer.
     #[must_use]
     pub const fn producer(mut self, producer: BatchProducer) -> Self {
         self.producer = Some(producer);

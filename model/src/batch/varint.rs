@@ -2,7 +2,7 @@
 //!
 //! Owns: bounded decoding and encoding of 32 and 64 bit values.
 //! Never: reads past five or ten bytes.
-//! Invariants: what is encoded here decodes to the same value; a value out of range is refused.
+//! Invariants: every value round-trips; a value out of range is refused.
 //! Source: KIP-98 (protocol buffers' zigzag encoding).
 
 use bytes::BufMut;

@@ -237,17 +237,17 @@ pub const GROUP_LAG: &Metric = &surveyed(
 /// The cells of one core. Each writer has an `Arc` of its own.
 #[derive(Clone, Debug, Default)]
 pub struct CoreMeters {
-    /// Of the front ends.
+    /// Metrics of the front ends.
     pub door: Arc<DoorMeters>,
-    /// Of the loop.
+    /// Metrics of the loop.
     pub pump: Arc<PumpMeters>,
-    /// Of the device.
+    /// Metrics of the device.
     pub disk: Arc<DiskMeters>,
-    /// Of the log.
+    /// Metrics of the log.
     pub store: Arc<StoreMeters>,
-    /// Of the partitions.
+    /// Metrics of the partitions.
     pub shard: Arc<ShardMeters>,
-    /// Of the coordinators.
+    /// Metrics of the coordinators.
     pub groups: Arc<GroupMeters>,
 }
 

@@ -1,4 +1,4 @@
-//! Memory that lies in one piece.
+//! Physically contiguous memory.
 //!
 //! Owns: [`HugeBlock`], 2 MiB of memory that the kernel is asked to back with one huge page.
 //! Never: hands out uninitialised memory.
@@ -29,7 +29,7 @@ impl HugeBlock {
     /// # Errors
     /// The kernel gives no memory.
     pub(super) fn zeroed() -> io::Result<Self> {
-        // Twice as much, because a huge page begins at a multiple of its own size.
+        // Map twice the size, because a huge page must be aligned to its size.
         let start = map(2 * HUGE_BYTES)?;
         let before = start.as_ptr().align_offset(HUGE_BYTES);
         assert!(before < HUGE_BYTES, "the next multiple is inside");

@@ -1,8 +1,8 @@
-//! The ballast: a file that only takes up room, so that an operator can have some at once on a full device.
+//! The ballast: a placeholder file that an operator can delete to free space on a full disk.
 //!
-//! Owns: its size, creating it, taking it away.
+//! Owns: its size, creation and removal.
 //! Never: releases it by itself: that is the operator's decision.
-//! Invariants: it is only made where there is ample room behind it; nothing is ever stored in it.
+//! Invariants: it is created only if ample space remains; nothing is ever stored in it.
 //! Source: docs/design/storage.md#disk-failures, ADR-0011.
 
 use std::fs::File;
@@ -17,16 +17,16 @@ use super::files::{space, sync_parent};
 /// Name in the data directory.
 pub const BALLAST: &str = "ballast";
 
-/// It takes one part in so many of the device at most.
+/// The ballast takes at most `1 / SHARE` of the device.
 const SHARE: u64 = 50;
 
-/// File system type of memory, which must not be filled with nothing.
+/// The tmpfs type. A ballast there would waste memory.
 const TMPFS_MAGIC: i64 = 0x0102_1994;
 
-/// What was done.
+/// The state of the ballast.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ballast {
-    /// It was there, or is now; its bytes.
+    /// It exists, with this size in bytes.
     Kept(u64),
     /// None is wanted.
     Unwanted,

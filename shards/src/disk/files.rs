@@ -2,7 +2,8 @@
 //!
 //! Owns: every call that may wait inside the file system: create, lay out, open, rename, unlink.
 //! Never: is waited for by a data core.
-//! Invariants: what is reported done is durable, directory entries included, but for a cut; requests take effect in order of arrival.
+//! Invariants: completed operations are durable, including directory entries, except truncation;
+//! requests take effect in order of arrival.
 //! Source: docs/design/storage.md#device-contract; docs/design/runtime.md#disk; docs/performance-method.md#rulers (unlink in
 //! steps).
 
@@ -27,18 +28,18 @@ use crate::ring::Driver;
 use growth::Growth;
 use together::Helper;
 
-/// Requests that may wait; cores have few out at a time, so a full queue means a stuck file system.
+/// Queue capacity. Cores have few requests in flight, so a full queue means a stuck file system.
 const REQUESTS_MAX: usize = 65_536;
 /// Bytes cut off a large file per step before it is unlinked: unlinking 2 GiB at once holds up a
 /// neighbour's commits for tens of milliseconds (docs/performance-method.md#rulers).
 const CUT_BYTES: u64 = 64 << 20;
-/// Suffix of a file that is not yet what its name says.
+/// Suffix of a file that is still being written.
 const TEMPORARY_SUFFIX: &str = ".tmp";
 
-/// Whether it was said that the file system has no direct I/O.
+/// Whether the lack of direct I/O was already logged.
 static IS_INDIRECT: AtomicBool = AtomicBool::new(false);
 
-/// What an operation works on.
+/// The target of an operation.
 #[derive(Debug)]
 pub(crate) enum Target {
     /// The path inside the operation.
@@ -52,15 +53,15 @@ pub(crate) enum Target {
 pub(crate) struct FileRequest {
     /// Correlation.
     pub(crate) id: IoId,
-    /// What.
+    /// The operation.
     pub(crate) op: FileOp,
-    /// On what.
+    /// Its target.
     pub(crate) target: Target,
     /// Where the answer goes.
     pub(crate) reply: MailSlot,
 }
 
-/// The way to the helper thread. It ends when the last of these is dropped.
+/// A handle to the file thread, which ends when the last handle is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct FileThread {
     requests: Sender<FileRequest>,
@@ -93,7 +94,7 @@ impl FileThread {
     }
 }
 
-/// What was done, and a file that is open from now on.
+/// The result, and the file that was opened, if any.
 type Done = (IoOutcome, Option<(FileKey, Arc<File>)>);
 
 fn carry_out(root: &Path, request: &FileRequest) -> Result<Done, IoError> {
@@ -187,7 +188,7 @@ fn open_direct(path: &Path, options: &mut std::fs::OpenOptions) -> io::Result<Fi
         .open(path)
     {
         Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {
-            // Once: it is the same for every file.
+            // Log once: the same holds for every file.
             if !IS_INDIRECT.swap(true, Ordering::Relaxed) {
                 tracing::warn!(path = %path.display(), "no direct I/O on this file system: writes go through the page cache");
             }
@@ -213,14 +214,15 @@ pub(super) fn create(root: &Path, path: &str, len: u64, head: Bytes) -> io::Resu
     })
 }
 
-/// Creates a file exclusively, with its directories. It is to be laid out, and all of it made durable.
+/// Creates a file exclusively, with its directories. The caller must preallocate and sync it.
 fn begin_create(root: &Path, path: &str, len: u64, head: Bytes) -> io::Result<Growth> {
     let path = resolve(root, path)?;
     above(&path).map_or(Ok(()), std::fs::create_dir_all)?;
     Growth::of_new(&path, len, head)
 }
 
-/// The directory that has the name `path`. For a bare name `Path::parent` gives an empty path, which no call takes.
+/// The parent directory of `path`. For a bare name `Path::parent` gives an empty path, which no
+/// call accepts.
 fn above(path: &Path) -> Option<&Path> {
     let parent = path.parent()?;
     Some(match parent.as_os_str().is_empty() {
@@ -242,17 +244,17 @@ pub(super) fn create_directories(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ => sync_parent(parent)?,
     }
-    // Another core may have made the directory above a moment ago and not have synced its name yet.
+    // Another core may have just created the parent without syncing its entry yet.
     match above(parent) {
         Some(above) => sync_foreign(above),
         None => Ok(()),
     }
 }
 
-/// Makes the name of a directory durable that someone else may have made.
+/// Syncs the entry of a directory that another thread or process may have created.
 pub(super) fn sync_foreign(directory: &Path) -> io::Result<()> {
     match sync_parent(directory) {
-        // Not ours to read, so it was there before this process.
+        // The directory is unreadable, so this process did not create it.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
         outcome => outcome,
     }
@@ -292,8 +294,8 @@ fn load(root: &Path, path: &str, len_max: u64) -> io::Result<Vec<u8>> {
     Ok(contents)
 }
 
-/// Cuts a file to `len` bytes if it is longer, to give room back. A loss of power may undo it: nothing depends on it,
-/// and a flush would commit the file system's journal under everybody's writes.
+/// Truncates a file to at most `len` bytes to free space. It is not flushed: nothing depends on it,
+/// and a flush would stall other writes on the file system's journal.
 fn truncate(root: &Path, path: &str, len: u64) -> io::Result<()> {
     let file = File::options().write(true).open(resolve(root, path)?)?;
     if file.metadata()?.len() > len {

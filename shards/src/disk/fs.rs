@@ -35,9 +35,9 @@ pub struct FsDisk {
     root: PathBuf,
     // The file read last: recovery and check read one file front to back.
     open: RefCell<Option<(String, File)>>,
-    // Whether what a predecessor left was made durable.
+    // Whether the previous process's writes have been flushed.
     is_flushed: Cell<bool>,
-    // Files of which parts were asked for ahead and that were not read since.
+    // Files that were prefetched and not read since.
     expected: RefCell<BTreeMap<String, File>>,
     access: Access,
     throttle: Option<Throttle>,
@@ -57,7 +57,7 @@ pub fn open_for_check(root: &Path) -> Result<FsDisk, LockError> {
     })
 }
 
-/// What may be done to the directory.
+/// The access mode of the directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Access {
     Change,
@@ -71,7 +71,7 @@ impl FsDisk {
         Self::with(root.into(), Access::Change)
     }
 
-    /// The directory `root` of a running broker, for a compaction: what is read there is durable.
+    /// The directory `root` of a running broker, for a compaction, which reads only durable data.
     #[must_use]
     pub(crate) fn of_running(root: &Path, progress: &Progress) -> Self {
         let mut disk = Self::new(root);
@@ -140,7 +140,7 @@ impl FsDisk {
             };
             let file = file.map_err(|error| io_error_of(&error))?;
             if self.throttle.is_some() {
-                // The cores' writes would wait in the device behind what the kernel reads ahead.
+                // Kernel readahead would delay the cores' writes.
                 advise(&file, path, (0, None), Advice::Random);
             }
             *open = Some((path.to_owned(), file));
@@ -151,8 +151,8 @@ impl FsDisk {
         work(file).map_err(|error| io_error_of(&error))
     }
 
-    /// Once, before the first look at the directory: one call for all files, names and lengths, instead of
-    /// one for each file, and it flushes the device.
+    /// Syncs the file system once, before the first read. One call covers all files, names and
+    /// lengths, and flushes the device.
     fn ensure_flushed(&self) -> Result<(), IoError> {
         if self.access == Access::ReadOnly || self.is_flushed.get() {
             return Ok(());
@@ -174,7 +174,7 @@ impl Workshop for FsDisk {
             create_directories(&path)?;
             let mut file = File::options().append(true).create(true).open(path)?;
             file.write_all(bytes)?;
-            // Piece by piece: the device would keep others waiting for a large one.
+            // Work in pieces: one large request would delay other I/O.
             file.sync_data()
         };
         add().map_err(|error| io_error_of(&error))
@@ -236,7 +236,7 @@ impl Disk for FsDisk {
     }
 
     fn prefetch(&self, path: &str, parts: &[Range<u64>]) {
-        // What cannot be read is told by the read.
+        // The later read reports any error.
         if self.ensure_flushed().is_err() {
             return;
         }

@@ -29,7 +29,7 @@ pub enum LockError {
     Io {
         /// The directory.
         path: PathBuf,
-        /// What the system said.
+        /// The system error.
         #[source]
         source: io::Error,
     },
@@ -90,12 +90,12 @@ impl DirectoryLock {
     }
 }
 
-/// Creates the directory if it is missing. Its name is synced also if it was there: whoever made it a moment
-/// ago may not have done that, and everything in it would go with the name.
+/// Creates the directory if it is missing. Its entry is synced even if it existed: its creator may
+/// not have synced it, and losing the entry loses the contents.
 fn make_durable(directory: &Path) -> io::Result<()> {
     let directory = std::path::absolute(directory)?;
     create_directories(&directory.join(LOCK_FILE))?;
     sync_foreign(&directory)?;
-    // Behind a link it has its name elsewhere.
+    // If the path is a symlink, the real entry is in another directory.
     sync_foreign(&directory.canonicalize()?)
 }

@@ -278,7 +278,7 @@ fn errors_keep_their_meaning() {
     assert_eq!(io_error(libc::EIO), IoError::Device(libc::EIO));
 }
 
-/// Starts so many requests before the helper answers the first, and collects their answers in order.
+/// Starts all requests before the helper answers the first, and collects their answers in order.
 fn all(desk: &mut Desk, ops: Vec<FileOp>) -> Vec<IoOutcome> {
     let count = ops.len();
     for (number, op) in ops.into_iter().enumerate() {
@@ -314,7 +314,7 @@ fn numbered_head(number: u64) -> Bytes {
     Bytes::from(vec![byte; 4_096])
 }
 
-/// What a file with this number holds.
+/// The contents of the file with this number.
 fn numbered(number: u64, len: usize) -> Vec<u8> {
     let mut contents = numbered_head(number).to_vec();
     contents.resize(len, 0);

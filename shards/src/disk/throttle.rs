@@ -2,7 +2,7 @@
 //!
 //! Owns: the pauses between its reads and writes.
 //! Never: runs on a data core; saves up time for a later burst.
-//! Invariants: a new limit counts within [`PAUSE_MAX`].
+//! Invariants: a new limit takes effect within [`PAUSE_MAX`].
 //! Source: docs/design/kafka.md#compaction; Kafka's `log.cleaner.io.max.bytes.per.second`.
 
 #[cfg(test)]
@@ -41,7 +41,7 @@ impl Throttle {
         }
     }
 
-    /// Returns when the time for so many bytes has passed since the last call.
+    /// Blocks until the rate limit allows these bytes.
     pub(super) fn charge(&self, bytes: usize) {
         let mut debt = bytes as u128 * NANOS;
         loop {
@@ -55,7 +55,7 @@ impl Throttle {
     }
 }
 
-/// Takes the time that passed off a debt; the next pause, if some is left.
+/// Subtracts the elapsed time from a debt. Returns the next pause if debt remains.
 fn pay(debt: &mut u128, passed: Duration, rate: Option<NonZeroU64>) -> Option<Duration> {
     let rate = u128::from(rate?.get());
     *debt = debt.saturating_sub(passed.as_nanos().saturating_mul(rate));

@@ -43,8 +43,8 @@ const IDLE_MAX: Duration = Duration::from_secs(600);
 /// A connection that takes no byte of its output, or adds none to a large frame that has memory
 /// reserved, for this long is closed. docs/design/runtime.md#overload.
 const STALL_MAX: Duration = Duration::from_secs(30);
-/// How often a connection is looked at for the two bounds above. Fixed, so that each connection has one
-/// such timer in the heap, however often it starts and ends waiting.
+/// How often a connection is checked against the two bounds above. Fixed, so that each connection
+/// has one such timer in the heap, however often it starts and ends waiting.
 const INSPECT_EVERY: Duration = Duration::from_secs(15);
 /// How soon a job is offered again after the queue was full.
 const JOB_RETRY: Duration = Duration::from_millis(100);
@@ -52,18 +52,18 @@ const JOB_RETRY: Duration = Duration::from_millis(100);
 /// Why a connection ended.
 #[derive(Debug)]
 pub(crate) enum Ending {
-    /// Everybody is content: the client left, or the session asked for it.
+    /// A normal close by the client or the session.
     Ordinary,
     /// The client broke the protocol, or the protocol closes on purpose.
     Session(SessionError),
     /// No output taken, or a frame not continued, for too long.
     Stalled,
-    /// Nothing asked for too long.
+    /// No request for too long.
     Idle,
 }
 
 impl Ending {
-    /// What to log, if it is worth a line.
+    /// The reason to log, if any.
     pub(crate) fn reason(&self) -> Option<String> {
         match self {
             Self::Ordinary | Self::Idle => None,
@@ -73,25 +73,25 @@ impl Ending {
     }
 }
 
-/// How far a connection is.
+/// The state of a connection.
 #[derive(Debug)]
 enum Phase {
     /// Requests are read and answered.
     Open,
-    /// Nothing is read any more; what is queued is sent, then it ends so.
+    /// Reading has stopped. The connection closes with this reason once its output is sent.
     Draining(Ending),
 }
 
 /// Whether a connection has the memory it needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Memory {
-    /// It has.
+    /// The memory is reserved.
     Enough,
     /// It must wait until others release some.
     Short,
 }
 
-/// What the network side must do for a connection that was served.
+/// Follow-up actions after serving a connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Next {
     /// Whether it waits for memory.
@@ -218,16 +218,16 @@ impl Connection {
         self.is_waiting = false;
     }
 
-    /// Whether the timer that fired is one that counts; it is not armed any more then.
+    /// Disarms the timer that fired. Returns `false` if it was stale.
     pub(crate) fn disarm(&mut self, at: Instant) -> bool {
         let is_session = self.session_timer.take_if(|timer| *timer == at).is_some();
         let is_inspect = self.inspect_timer.take_if(|timer| *timer == at).is_some();
         is_session || is_inspect
     }
 
-    /// Ends both directions; what the kernel still has ends soon after.
+    /// Shuts down both directions. Pending operations complete soon after.
     pub(crate) fn shut_down(&self) {
-        // It fails only if the client was faster.
+        // This fails only if the client closed first.
         drop(self.socket.shutdown(Shutdown::Both));
     }
 
@@ -257,7 +257,7 @@ impl Connection {
         self.is_busy = buffer.len() == buffer.capacity();
         self.buffer = Some(buffer);
         match result {
-            // The client left. What it asked for last has nobody to go to.
+            // The client has disconnected, so pending responses are dropped.
             Ok(0) => return Err(Ending::Ordinary),
             Ok(_) => {}
             Err(libc::EINTR | libc::EAGAIN) => return Ok(()),
@@ -271,7 +271,7 @@ impl Connection {
         Ok(())
     }
 
-    /// The client is gone: its session calls back what waits elsewhere.
+    /// Lets the session cancel its parked commands after a disconnect.
     pub(crate) fn abandon(&mut self, turn: &mut Turn<'_>) {
         self.session.handle_close(turn.now, turn.commands);
     }
@@ -310,7 +310,7 @@ impl Connection {
         self.feed_backlog(turn);
     }
 
-    /// The core worked so long for it.
+    /// Charges core time to the connection.
     pub(crate) fn worked(&mut self, worked: Duration) {
         self.session.handle_work(worked);
     }
@@ -322,7 +322,7 @@ impl Connection {
         }
     }
 
-    /// Feeds what came of it.
+    /// Feeds a job's result to the session.
     pub(crate) fn outcome(&mut self, outcome: Parcel, turn: &mut Turn<'_>) {
         if let Err(error) = self
             .session
@@ -349,7 +349,7 @@ impl Connection {
             self.drain(Ending::Session(error));
         }
         self.feed_backlog(turn);
-        // Without draining: a stranger that does not read would keep its place.
+        // Do not drain: an unauthenticated client that never reads would keep its slot.
         if self.login_until.is_some_and(|at| at <= now) && self.session.is_logging_in() {
             let what = format!("no login within {} s", LOGIN_MAX.as_secs());
             return Err(Ending::Session(SessionError::Closed(what)));
@@ -401,7 +401,7 @@ impl Connection {
         }
     }
 
-    /// Starts whatever can be started: a send, a receive.
+    /// Starts a send and a receive, where possible.
     ///
     /// # Errors
     /// Outer: the ring refuses submissions altogether. Inner: the connection ends.
@@ -487,7 +487,7 @@ impl Connection {
             return Ok(state);
         }
         if self.frame_bytes == 0 && large > 0 {
-            // The clock of a large frame starts when its memory is there.
+            // A large frame's stall timer starts once its memory is reserved.
             self.received_at = now;
         }
         self.frame_bytes = large;
@@ -495,7 +495,7 @@ impl Connection {
         Ok(state)
     }
 
-    /// Adjusts the reservation to the large frame being received plus what the session still works on.
+    /// Adjusts the reservation to the large frame being received plus the requests in flight.
     fn adjust_reservation(&mut self, memory: &mut Admission, frame: usize) -> Memory {
         let wanted = frame.saturating_add(self.session.bytes_in_flight());
         if wanted <= self.reserved {
@@ -532,7 +532,7 @@ impl Connection {
         })
     }
 
-    /// The timers to arm now. One that is armed for an earlier instant stays: it finds out when it fires.
+    /// The timers to arm now. An earlier timer stays armed and is re-evaluated when it fires.
     fn arm_timers(&mut self, now: Instant) -> [Option<Instant>; 2] {
         let retry = self.job.as_ref().map(|_| now.after(JOB_RETRY));
         let session = [self.session.poll_timeout(), self.login_until, retry]

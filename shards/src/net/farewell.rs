@@ -1,4 +1,4 @@
-//! The end of all connections of a process that must not serve any longer.
+//! Disconnects all clients of a process that must stop serving.
 //!
 //! Owns: shutting every socket down, whichever core it belongs to.
 //! Never: closes a descriptor: its number could be given to a file while another core still uses it. Leaves the
@@ -18,12 +18,12 @@ pub fn shut_sockets_down() {
     let numbers = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
     for number in numbers.filter(|number: &i32| *number > 2) {
         #[expect(unsafe_code, reason = "the sockets belong to threads that may hang")]
-        // SAFETY: the number was open a moment ago and is not negative. If it was closed since, the call fails
-        // or meets another socket of this process, which is to be shut down as well; whatever is no socket
-        // refuses (ENOTSOCK) and stays as it is.
+        // SAFETY: the number was open a moment ago and is not negative. If it was closed since, the
+        // call fails or meets another socket of this process, which is to be shut down as well; any
+        // other descriptor fails with ENOTSOCK and is unaffected.
         let descriptor = unsafe { BorrowedFd::borrow_raw(number) };
         match shutdown(descriptor, Shutdown::Both) {
-            // What is no socket, or is not connected, has nothing to end.
+            // Errors mean that the descriptor is not a connected socket.
             Ok(()) | Err(_) => {}
         }
     }

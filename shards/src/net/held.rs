@@ -1,8 +1,9 @@
-//! Connections that were turned away.
+//! Refused connections whose close is delayed.
 //!
-//! Owns: their sockets, for as long as their clients are to wait: one that is closed at once comes back at once.
+//! Owns: their sockets during the throttle time. A client that is closed at once reconnects at
+//! once.
 //! Never: reads or writes.
-//! Invariants: they are few; beyond that they are closed at once.
+//! Invariants: their number is bounded; further ones are closed at once.
 //! Source: KIP-612.
 
 use std::collections::BTreeMap;
@@ -16,7 +17,7 @@ mod tests;
 /// Sockets that are held at a time; each is a descriptor.
 const HELD_MAX: usize = 1_000;
 
-/// Sockets by when they are closed.
+/// Sockets ordered by closing time.
 #[derive(Debug, Default)]
 pub(super) struct Held {
     sockets: BTreeMap<(Instant, u64), TcpStream>,
@@ -38,7 +39,7 @@ impl Held {
         first.map(|((until, _), _)| *until)
     }
 
-    /// Closes those whose time has come.
+    /// Closes the sockets that are due.
     pub(super) fn close_due(&mut self, now: Instant) {
         while self.next().is_some_and(|until| until <= now) {
             self.sockets.pop_first();

@@ -1,4 +1,4 @@
-//! Work of sessions that is too long for a data core: handshakes, checks of passwords.
+//! Session work too slow for a data core: handshakes and password checks.
 //!
 //! Owns: a pair of threads per eight cores. The main one has niceness 10 and does a core's first jobs of each second.
 //! The rest of a burst goes to one with `SCHED_IDLE`, which a waking core always displaces.
@@ -49,7 +49,7 @@ impl Asked {
     }
 }
 
-/// The way to a pair of threads. They end when the last of these is dropped.
+/// A handle to a pair of threads. They end when the last handle is dropped.
 #[derive(Clone)]
 pub(crate) struct JobThreads {
     prompt: Sender<Asked>,
@@ -96,7 +96,7 @@ impl JobThreads {
         Ok((threads, thread))
     }
 
-    /// The way of one core, whose mailbox takes the results.
+    /// A handle for one core, whose mailbox receives the results.
     pub(crate) fn for_core(&self, home: MailSlot) -> JobSlot {
         JobSlot {
             way: Some((self.clone(), home)),
@@ -170,7 +170,7 @@ fn become_idle() {
     }
 }
 
-/// Where a core hands jobs over. The default takes none.
+/// A core's handle for submitting jobs. The default accepts none.
 #[derive(Clone, Default)]
 pub(crate) struct JobSlot {
     way: Option<(JobThreads, MailSlot)>,

@@ -16,8 +16,8 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 /// Connections that may wait to be accepted, per core. The kernel caps it at `net.core.somaxconn`.
 const BACKLOG: i32 = 4096;
 
-/// How often a taken address is tried again: the kernel takes the ring of a process that was killed apart after the
-/// process is gone, and with it the sockets.
+/// Bind attempts for an address in use. The kernel releases a killed process's ring, and its
+/// sockets, some time after the process exits.
 const PROBES_MAX: usize = 40;
 
 /// Time between two tries.
@@ -29,7 +29,7 @@ const PROBE_PAUSE: Duration = Duration::from_millis(50);
 pub struct ListenError {
     /// The address asked for.
     pub address: SocketAddr,
-    /// What the system said.
+    /// The system error.
     #[source]
     pub source: io::Error,
 }

@@ -2,8 +2,8 @@
 //!
 //! Owns: their share of the slots, and the queue of each address.
 //! Never: reads from a connection that waits.
-//! Invariants: an address has a queue only while it has [`PER_ADDRESS_MAX`] logins under way; one address cannot keep
-//! another out (V4).
+//! Invariants: an address has a queue only while it has [`PER_ADDRESS_MAX`] logins under way; one
+//! address cannot lock out another (V4).
 //! Source: docs/design/security.md#limits.
 
 #[cfg(test)]
@@ -38,7 +38,7 @@ pub(super) struct Lobby<T> {
     /// Connections that log in or wait.
     count: usize,
     under_way: BTreeMap<IpAddr, usize>,
-    /// None is empty. There are few, because each stands for [`PER_ADDRESS_MAX`] logins.
+    /// No queue is empty. There are few, because each implies [`PER_ADDRESS_MAX`] active logins.
     queues: BTreeMap<IpAddr, VecDeque<(Instant, T)>>,
     called: VecDeque<T>,
 }

@@ -1,8 +1,9 @@
-//! One log line per abnormal end of a connection, within reason.
+//! One log line per abnormal end of a connection, rate-limited.
 //!
 //! Owns: the rate limit of those lines.
 //! Never: logs an ordinary disconnect above debug level.
-//! Invariants: at most a few lines per second and core; what was left out is counted in the next line.
+//! Invariants: at most a few lines per second and core; suppressed lines are counted in the next
+//! line.
 //! Source: docs/design/style.md#rules (rule 16).
 
 use std::fmt::Display;

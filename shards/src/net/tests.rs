@@ -57,7 +57,7 @@ fn an_address_that_a_predecessor_still_holds_is_waited_for_and_one_that_stays_ta
     assert!(holder.is_none());
 }
 
-/// Sends a greeting, takes nothing that begins with `!`, and asks for one thing when its client is gone.
+/// Sends a greeting, rejects input that starts with `!`, and emits one command on disconnect.
 struct Polite(Option<Bytes>);
 
 impl Session for Polite {

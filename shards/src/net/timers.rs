@@ -2,8 +2,8 @@
 //!
 //! Owns: a heap of (instant, connection).
 //! Never: is scanned per round; only due entries are touched.
-//! Invariants: an entry may be stale; the connection knows which of its entries counts, so there are at
-//! most a few per connection.
+//! Invariants: an entry may be stale; the connection knows which of its entries is current, so
+//! there are at most a few per connection.
 //! Source: docs/design/runtime.md#the-pump.
 
 use std::cmp::Reverse;

@@ -2,7 +2,7 @@
 //!
 //! Owns: their wording and level.
 //! Never: acts on them; the store already did.
-//! Invariants: a core says what is its own; what all cores see alike is said by the first one.
+//! Invariants: each core logs its own conditions; only the first core logs shared ones.
 //! Source: docs/design/storage.md#disk-failures, docs/design/style.md#rules (rule 16).
 
 use model::ids::ShardId;

@@ -1,8 +1,8 @@
-//! The place where every command of a client passes the guard.
+//! Authorization of every client command.
 //!
 //! Owns: telling the guard who a connection is; closing the connections that it dismisses.
 //! Never: decides a right.
-//! Invariants: no command of a connection or a guest reaches `send_to_owner` on another way (V2).
+//! Invariants: no command of a connection or a guest reaches `send_to_owner` by another path (V2).
 //! Source: ADR-0022.
 
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! What a core does when it has nothing to do.
+//! Idling of a core.
 //!
 //! Owns: spinning, the `sleeping` flag's protocol, the wait in the kernel.
-//! Never: spins past the usual write time while a durable write is out: the kernel worker that
-//! completes the write is bound to this core and would starve.
+//! Never: spins past the usual write time while a durable write is in flight: the kernel worker
+//! that completes the write is bound to this core and would starve.
 //! Invariants: the queues are checked once more between setting the flag and waiting.
 //! Source: docs/performance-method.md#rulers, docs/design/runtime.md#the-pump.
 
@@ -14,9 +14,9 @@ use model::time::Instant;
 use super::{Machine, Pump, Stop};
 use crate::watchdog::CHECK_INTERVAL;
 
-/// Longest polling while a durable write is out. Measured: 20 to 50 us is the useful range.
+/// Longest polling while a durable write is in flight. Measured: 20 to 50 us is the useful range.
 const WRITE_POLL_MAX: Duration = Duration::from_micros(50);
-/// Wait while a queue towards another core is full: nobody wakes this core when it drains.
+/// Wait while a queue towards another core is full: nothing wakes this core when it drains.
 const OVERFLOW_PAUSE: Duration = Duration::from_micros(100);
 /// Polls between two looks at the clock.
 const POLLS_PER_LOOK: u32 = 16;
@@ -33,7 +33,7 @@ impl Spin {
         Self { busy_poll }
     }
 
-    /// How long to poll now, given how long a write that is out usually takes.
+    /// How long to poll now, given the usual duration of a write in flight.
     pub(super) fn budget(self, write_bound: Option<Duration>) -> Duration {
         match write_bound {
             None => self.busy_poll,
@@ -114,7 +114,8 @@ impl<M: Machine> Pump<M> {
     fn wake_by(&self, now: Instant) -> Option<Instant> {
         let is_pressed = self.mesh.has_overflow() || !self.proposals.is_empty();
         let pause = is_pressed.then(|| now.after(OVERFLOW_PAUSE));
-        // Whether the kernel keeps this core while it takes a read, or only the read, shows if the core turns.
+        // Keep running rounds while a read is in flight, so that the watchdog can tell a blocked
+        // core from a slow read.
         let look = self.disk.has_reads_out().then(|| now.after(CHECK_INTERVAL));
         [self.deadline(), pause, look].into_iter().flatten().min()
     }

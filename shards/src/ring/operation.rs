@@ -1,4 +1,4 @@
-//! What can be asked of the ring, with everything the kernel needs meanwhile.
+//! Ring operations, with the resources that the kernel uses while they run.
 //!
 //! Owns: [`Operation`], [`Message`] and [`Completed`].
 //! Never: borrows; an operation holds its descriptor and its buffer.
@@ -27,16 +27,16 @@ use crate::waker::Waker;
 
 /// Chunks of one vectored send. The kernel's `UIO_MAXIOV`.
 const VECTORS_MAX: usize = 1024;
-/// What is added to an event descriptor.
+/// The increment written to an eventfd.
 static ONE_EVENT: [u8; 8] = 1_u64.to_ne_bytes();
 /// Bytes of one receive, so that its result fits an `i32`.
 const RECEIVE_BYTES_MAX: usize = 1 << 30;
 /// Marks completions that a peer's wake-up posted.
 pub(super) const WOKEN: u64 = u64::MAX;
 
-/// What is sent by one vectored send, and the memory that describes it to the kernel.
+/// The chunks of one vectored send, with its message header and vectors.
 pub(crate) struct Message {
-    /// What is to be sent, oldest first.
+    /// The chunks to send, oldest first.
     pub(crate) sink: ChunkSink,
     vectors: Vec<libc::iovec>,
     header: libc::msghdr,
@@ -98,40 +98,41 @@ impl Message {
 /// One operation.
 #[derive(Debug)]
 pub(crate) enum Operation {
-    /// Accept one connection. Many at a time would take descriptors by the hundred before anybody can refuse one.
+    /// Accept one connection. A multishot accept could consume hundreds of descriptors before any
+    /// limit is checked.
     Accept {
-        /// Where.
+        /// The listening socket.
         listener: Rc<TcpListener>,
         /// The number of that listener.
         door: usize,
     },
     /// Receive into the spare capacity of `buffer`.
     Receive {
-        /// Whose.
+        /// The connection.
         connection: ConnectionId,
-        /// From where.
+        /// The socket.
         socket: Rc<TcpStream>,
         /// Appended to; has spare capacity.
         buffer: BytesMut,
     },
     /// Send the front of the message.
     Send {
-        /// Whose.
+        /// The connection.
         connection: ConnectionId,
-        /// To where.
+        /// The socket.
         socket: Rc<TcpStream>,
-        /// What.
+        /// The message.
         message: Box<Message>,
     },
     /// Write `len` bytes of `buffer`, durably.
     Write(DurableWrite),
-    /// Write part of some memory that others are written from too; not durable by itself.
+    /// Write a range of a shared buffer. The write is not durable.
     Fill(Fill),
-    /// Read the rest of what is wanted.
+    /// Read the remaining bytes of a request.
     Read(PartialRead),
     /// Wait for this core's event descriptor.
     Event {
-        /// Of this core.
+        /// This core's waker.
         waker: Arc<Waker>,
         /// Where the kernel puts the counter.
         count: Box<[u8; 8]>,
@@ -190,7 +191,7 @@ impl Operation {
         }
     }
 
-    /// What the final completion means.
+    /// Interprets the final completion.
     pub(super) fn finish(self, result: i32) -> Completed {
         match self {
             Self::Accept { door, .. } => accepted(door, result),
@@ -280,13 +281,13 @@ fn count(result: i32) -> Result<usize, i32> {
 }
 
 fn accept(listener: types::Fd) -> squeue::Entry {
-    // Whose it is the socket tells.
+    // The peer address is read from the socket later.
     let (address, len) = (std::ptr::null_mut(), std::ptr::null_mut());
     let accept = opcode::Accept::new(listener, address, len);
     accept.flags(libc::SOCK_CLOEXEC).build()
 }
 
-/// What the completion of an accept means.
+/// Interprets the completion of an accept.
 fn accepted(door: usize, result: RawFd) -> Completed {
     let result = if result < 0 {
         Err(-result)
@@ -302,9 +303,9 @@ fn accepted(door: usize, result: RawFd) -> Completed {
 pub(crate) struct DurableWrite {
     /// Correlation.
     pub(crate) id: IoId,
-    /// To where.
+    /// The file.
     pub(crate) file: Arc<std::fs::File>,
-    /// What.
+    /// The data.
     pub(crate) buffer: AlignedBuffer,
     /// Bytes to write.
     pub(crate) len: u32,
@@ -330,9 +331,9 @@ impl DurableWrite {
 pub(crate) struct Fill {
     /// Correlation.
     pub(crate) index: usize,
-    /// To where.
+    /// The file.
     pub(crate) file: Arc<std::fs::File>,
-    /// Changed by nobody meanwhile: it is shared.
+    /// Shared, and therefore immutable during the write.
     pub(crate) memory: Arc<AlignedBuffer>,
     /// First byte of the part.
     pub(crate) start: usize,
@@ -354,11 +355,11 @@ impl Fill {
 pub(crate) struct PartialRead {
     /// Correlation.
     pub(crate) id: IoId,
-    /// From where.
+    /// The file.
     pub(crate) file: Arc<std::fs::File>,
     /// Into.
     pub(crate) buffer: AlignedBuffer,
-    /// Bytes of the buffer that were there before.
+    /// Bytes already read into the buffer.
     pub(crate) filled: u32,
     /// Bytes wanted in all.
     pub(crate) len: u32,
@@ -393,20 +394,20 @@ pub(crate) enum Completed {
     },
     /// A receive ended; zero bytes mean that the peer is done.
     Received {
-        /// Whose.
+        /// The connection.
         connection: ConnectionId,
         /// With the bytes.
         buffer: BytesMut,
-        /// How many.
+        /// Bytes received.
         result: Result<usize, i32>,
     },
     /// A send ended, possibly short.
     Sent {
-        /// Whose.
+        /// The connection.
         connection: ConnectionId,
-        /// Still with everything; not consumed yet.
+        /// The message, with the sent bytes not yet consumed.
         message: Box<Message>,
-        /// How many bytes.
+        /// Bytes transferred.
         result: Result<usize, i32>,
     },
     /// A write ended.
@@ -424,23 +425,23 @@ pub(crate) enum Completed {
     },
     /// A write from shared memory ended, possibly short.
     Filled {
-        /// Which.
+        /// The index of the write.
         index: usize,
         /// Bytes written.
         result: Result<usize, i32>,
     },
     /// A read ended, possibly short.
     Read {
-        /// What is there.
+        /// The read and its buffer.
         read: PartialRead,
         /// Bytes added.
         result: Result<usize, i32>,
     },
-    /// Somebody without a ring woke this core.
+    /// A thread without a ring woke this core.
     Event {
-        /// To start it again.
+        /// Returned for reuse.
         waker: Arc<Waker>,
-        /// To start it again.
+        /// Returned for reuse.
         count: Box<[u8; 8]>,
     },
     /// A peer woke this core, or this core woke a peer: nothing to do.

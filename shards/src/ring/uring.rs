@@ -1,9 +1,9 @@
 //! The io_uring driver behind a safe surface.
 //!
 //! Owns: every descriptor and buffer of an operation from submission to its last completion.
-//! Never: retries, interprets a result, or lets the kernel see memory that somebody else may free.
-//! Invariants: a slot is reused only after its final completion; dropping the ring cancels and waits,
-//! and leaks what the kernel does not give back.
+//! Never: retries, interprets a result, or lets the kernel see memory that it does not own.
+//! Invariants: a slot is reused only after its final completion; dropping the ring cancels and
+//! waits, and leaks operations that never complete.
 //! Source: ADR-0002, docs/design/runtime.md#the-pump.
 
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
@@ -56,7 +56,7 @@ impl Uring {
         ring.try_clone_to_owned()
     }
 
-    /// Hands an operation to the kernel; it is on its way after the next [`Self::submit`] or [`Self::wait`].
+    /// Queues an operation. It is submitted by the next [`Self::submit`] or [`Self::wait`].
     pub(super) fn start(&mut self, operation: Operation) -> Result<(), Fatal> {
         let slot = match self.free.pop() {
             Some(slot) => slot,
@@ -88,7 +88,7 @@ impl Uring {
         pushed.map_err(|_| Fatal::new(Reason::RingFailed, "submission queue full after a submit"))
     }
 
-    /// Submits what was started, without waiting. Makes no system call if there is nothing to do.
+    /// Submits queued operations, without waiting. Makes no system call if there is nothing to do.
     pub(super) fn submit(&mut self) -> Result<(), Fatal> {
         let is_idle = {
             let submission = self.ring.submission();
@@ -100,7 +100,7 @@ impl Uring {
         Self::check_enter(self.ring.submit())
     }
 
-    /// Submits what was started and waits for a completion, at most `timeout`.
+    /// Submits queued operations and waits for a completion, at most `timeout`.
     pub(super) fn wait(&mut self, timeout: Option<Duration>) -> Result<(), Fatal> {
         match timeout {
             None => Self::check_enter(self.ring.submit_and_wait(1)),
@@ -112,7 +112,7 @@ impl Uring {
         }
     }
 
-    /// Submits what was started and waits for `count` completions, or fewer if a signal comes.
+    /// Submits queued operations and waits for `count` completions, or fewer if a signal comes.
     pub(super) fn wait_for(&mut self, count: usize) -> Result<(), Fatal> {
         Self::check_enter(self.ring.submit_and_wait(count))
     }

@@ -1,4 +1,4 @@
-//! Tests of what counts as a core that stands still.
+//! Tests of stall detection.
 
 use super::*;
 
@@ -11,7 +11,7 @@ fn at(millis: u64) -> Instant {
     Instant::from_nanos(millis * 1_000_000)
 }
 
-/// One core, looked at every half second from the first second on.
+/// One core, checked every half second from the first second on.
 struct Watched {
     seen: Seen,
     looks: u64,
@@ -35,7 +35,7 @@ impl Watched {
             .check_heartbeat(self.now(), CHECK_INTERVAL, promised, &LIMITS)
     }
 
-    /// What `looks` looks find while the promise stays the same.
+    /// The findings of `looks` checks with an unchanged deadline.
     fn looks(&mut self, looks: u64, promised: Instant) -> Vec<Finding> {
         (0..looks)
             .filter_map(|_| self.check_heartbeat(promised))

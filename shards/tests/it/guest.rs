@@ -1,4 +1,4 @@
-//! A thread beside the cores asks them.
+//! Tests of guest commands.
 //!
 //! Owns: answers from every core, bounds, sleeping and waking.
 //! Never: part of the product.
@@ -43,7 +43,7 @@ fn submit(
     guest.submit(api::Origin { caller, ticket }, principal.into(), command)
 }
 
-/// Waits as a thread does that has nothing else to do.
+/// Blocks until the next reply.
 fn next_reply(guest: &mut Guest) -> (Caller, Ticket, Reply) {
     loop {
         if let Some(reply) = guest.poll_reply() {
@@ -96,7 +96,7 @@ fn a_core_takes_no_more_than_it_can_answer_and_clients_notice_nothing(driver: Dr
     let mut rig = Rig::start(driver, 1);
     let mut guest = rig.running.take_guest().unwrap();
     let mut taken = 0;
-    // What waits to be taken has a bound of its own, which a core that turns makes room in.
+    // The command queue has its own bound; a running core drains it.
     while taken < UNANSWERED_MAX {
         match submit(&mut guest, HOME, Ticket(taken as u64), parked()) {
             Ok(()) => taken += 1,

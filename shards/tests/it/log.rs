@@ -1,6 +1,6 @@
 //! The real shard and store on real files.
 //!
-//! Owns: what is acknowledged survives a stop, orderly or not.
+//! Owns: tests that acknowledged records survive any stop.
 //! Never: looks at files; what a client reads is the evidence.
 //! Invariants: appends of one connection are answered in order.
 //! Source: ARCHITECTURE.md#produce, docs/design/recovery.md#steps.

@@ -1,7 +1,7 @@
-//! A core that stands still.
+//! Tests of a stalled core.
 //!
-//! Owns: a machine that keeps its core until it is told to go on, and one whose read the kernel keeps.
-//! Never: measures how long it took to find out.
+//! Owns: a machine that blocks its core until released, and one whose read blocks in the kernel.
+//! Never: measures the detection time.
 //! Invariants: every wait has a limit.
 //! Source: ADR-0011 decisions 4 and 5.
 
@@ -28,13 +28,14 @@ use storage::{FileKey, FileOp, Io, IoId, IoOutcome, StallLimits};
 use crate::echo::EchoSession;
 use crate::rig::PATIENCE;
 
-/// How long a core may stand still here.
+/// How long a core may stall here.
 const FENCE: Duration = Duration::from_millis(600);
 
-/// Two turns so far apart had nothing but the time to come for: half of how long a core with a read out may wait.
+/// A gap between rounds that only a timeout explains: half the longest wait of a core with a read
+/// in flight.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Stands still at every delta until it gets a permission to go on.
+/// Blocks at every delta until released.
 struct StandingMachine {
     permissions: Receiver<()>,
     outputs: VecDeque<Output>,
@@ -81,7 +82,7 @@ impl ControlPort for Unused {
     fn applied(&self, _shard: ShardId, _index: MetaIndex) {}
 }
 
-/// One core per seed, with the machine that `birth` makes of it; what ends the process goes to the receiver.
+/// One core per seed, with the machine that `birth` makes of it; fatal errors go to the receiver.
 fn start<S: Send + 'static, M: Machine + 'static>(
     driver: Driver,
     seeds: Vec<S>,
@@ -150,14 +151,14 @@ const PIPE_NAME: &str = "pipe";
 const OPENING: IoId = IoId(0);
 const READING: IoId = IoId(1);
 
-/// What a machine with a read out sees.
+/// An event seen by a machine with a read in flight.
 #[derive(Debug, PartialEq, Eq)]
 enum Sight {
     /// The pipe is open.
     Open,
-    /// Its core turned at this time, with the read out.
+    /// The core ran a round at this time, with the read in flight.
     Turn(Instant),
-    /// The read ended with so many bytes.
+    /// The read ended with this many bytes.
     End(usize),
 }
 
@@ -234,7 +235,7 @@ fn make_pipe(directory: &Path) -> File {
     File::options().read(true).write(true).open(path).unwrap()
 }
 
-/// The next two turns of a core which lie so far apart that nothing but the time ended the wait between them.
+/// Waits for two consecutive rounds separated by a timeout.
 fn await_pause(sights: &Receiver<Sight>) {
     let mut last = None;
     loop {
@@ -264,8 +265,8 @@ fn a_core_whose_read_takes_long_turns_although_nothing_arrives(driver: Driver) {
     stop(running);
 }
 
-/// Keeps whoever reads from the pipe waiting inside the kernel, also one who asked not to wait: what comes from a
-/// silent socket is spliced into the pipe, which is locked meanwhile.
+/// Blocks readers of the pipe inside the kernel, even non-blocking ones. A splice from a silent
+/// socket holds the pipe's lock.
 struct Holdup {
     peer: UnixStream,
     thread: JoinHandle<()>,

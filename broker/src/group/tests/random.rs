@@ -9,7 +9,7 @@ use super::*;
 
 const PARTITIONS: u32 = 4;
 
-/// What a client does next.
+/// A client's next step.
 #[derive(Clone, Debug)]
 enum Stage {
     /// Joins.

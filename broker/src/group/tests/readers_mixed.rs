@@ -32,7 +32,7 @@ enum Faults {
     Broker,
 }
 
-/// What a client waits for.
+/// The response that a client waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Waits {
     Join(u64),
@@ -168,7 +168,7 @@ impl Client {
         }
     }
 
-    /// What a classic client does about an error.
+    /// Handles an error as a classic client does.
     fn hear_error(&mut self, error: GroupError) {
         match error {
             GroupError::UnknownMember | GroupError::FencedInstance => {

@@ -2,7 +2,7 @@
 //!
 //! Owns: verifiers on disk.
 //! Never: trusts a length.
-//! Invariants: what is written reads back the same.
+//! Invariants: every value round-trips.
 //! Source: docs/format.md#versions; docs/design/security.md#structure.
 
 use api::token::TokenView;

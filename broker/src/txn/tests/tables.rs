@@ -77,7 +77,7 @@ fn end_of_a_transaction_whose_partitions_were_named() {
 #[test]
 fn end_of_a_transaction_with_an_epoch_of_its_own() {
     let present = (Implicit, identity(7, 4));
-    // While markers are on their way the present epoch is that of the next transaction.
+    // While markers are in flight the present epoch is that of the next transaction.
     let commit = [
         REFUSED,
         Ending::Now(Committed),

@@ -1,8 +1,9 @@
-//! A file that is made or grows.
+//! Preallocation of a new or growing file.
 //!
-//! Owns: its place on the device, its first bytes and its zeros, and what is undone if it cannot have them.
+//! Owns: extent reservation, the header, zero filling, and rollback on failure.
 //! Never: makes anything durable, or makes directories.
-//! Invariants: what could not be laid out whole goes: a new file is removed, another keeps the length it had.
+//! Invariants: a failed preallocation is undone: a new file is removed, and an existing file keeps
+//! its old length.
 //! Source: docs/design/storage.md#device-contract, docs/design/storage.md#layout (preallocation by demand).
 
 use std::fs::File;
@@ -21,25 +22,25 @@ use crate::buffer::AlignedBuffer;
 #[cfg(test)]
 mod tests;
 
-/// Bytes per write while a file is laid out. After each of them the next durable write to the same file commits
-/// the file system's journal, so there should be few; a larger one delays the writes behind it for longer.
+/// Bytes per zero-filling write. Each makes the next durable write to the file commit the file
+/// system's journal, so writes should be few. Larger ones delay queued writes for longer.
 pub(super) const FILL_BYTES: usize = 2 << 20;
 
-/// One file on its way to a length.
+/// A file that is being preallocated.
 #[derive(Debug)]
 pub(super) struct Growth {
     file: Arc<File>,
     /// Its length before.
     before: u64,
-    /// Up to where it is laid out.
+    /// The end of the filled part.
     position: u64,
-    /// Where it ends when it is laid out.
+    /// The target length.
     len: u64,
     /// Its first bytes, if it is new.
     head: Bytes,
     /// Its path, if it is new.
     made: Option<PathBuf>,
-    /// Why it will not be laid out.
+    /// The error that stopped it.
     failure: Option<io::Error>,
 }
 
@@ -71,7 +72,7 @@ impl Growth {
         growth.reserved()
     }
 
-    /// Lets an open file grow; one that is long enough stays as it is.
+    /// Starts growing an open file, unless it is long enough.
     pub(super) fn of_open(file: &Arc<File>, len: u64) -> io::Result<Self> {
         let before = file.metadata()?.len();
         let growth = Self {
@@ -96,9 +97,8 @@ impl Growth {
         }
     }
 
-    /// Gives the file its length and, where the file system can, its place on the device, so that it lies in few
-    /// extents. A write behind the end shuts every other writer of the file out until it is on the device; one inside
-    /// does not.
+    /// Sets the length and, if supported, reserves extents to limit fragmentation. A write past the
+    /// end blocks the file's other writers until it completes; a write inside does not.
     fn reserve(&self) -> io::Result<()> {
         if self.is_laid_out() {
             return Ok(());
@@ -107,8 +107,8 @@ impl Growth {
         let wanted = self.len - self.position;
         match rustix::fs::fallocate(&*self.file, keep, self.position, wanted) {
             Ok(()) => self.file.set_len(self.len),
-            // A file system without it fills as it goes: a length without a place could run out of space while it is
-            // filled.
+            // Without `fallocate` the file grows as it is filled. A sparse file could run out of
+            // space later.
             Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => Ok(()),
             Err(errno) => Err(errno.into()),
         }
@@ -119,12 +119,12 @@ impl Growth {
         &self.file
     }
 
-    /// Where it ends when it is laid out.
+    /// The target length.
     pub(super) fn len(&self) -> u64 {
         self.len
     }
 
-    /// Up to where it is laid out.
+    /// The end of the filled part.
     pub(super) fn position(&self) -> u64 {
         self.position
     }
@@ -144,7 +144,8 @@ impl Growth {
         usize::try_from(left).unwrap_or(usize::MAX).min(room)
     }
 
-    /// Puts what the next write begins with into zeros; gives how much that is, to be zeroed when the write has ended.
+    /// Copies the header bytes of the next write into the zero buffer. Returns their length, which
+    /// the caller must zero again after the write.
     pub(super) fn put_head(&self, zeros: &mut [u8]) -> usize {
         let at = usize::try_from(self.position).unwrap_or(usize::MAX);
         let head = self.head.get(at..).unwrap_or_default();
@@ -155,7 +156,7 @@ impl Growth {
         count
     }
 
-    /// A write of so many bytes at the present position ended. What it left is written here.
+    /// Handles a completed write at the current position, and finishes a short one synchronously.
     pub(super) fn wrote(&mut self, wanted: usize, result: Result<usize, i32>) {
         match result {
             Ok(count) if count == wanted => self.position += wanted as u64,
@@ -164,7 +165,7 @@ impl Growth {
         }
     }
 
-    /// It will not be laid out.
+    /// Marks the preallocation as failed.
     pub(super) fn fail(&mut self, error: io::Error) {
         self.failure.get_or_insert(error);
     }
@@ -190,7 +191,7 @@ impl Growth {
         Ok(())
     }
 
-    /// The file, if it was laid out and then `flush` went well.
+    /// Returns the file if filling and `flush` both succeed.
     pub(super) fn finish(
         mut self,
         flush: impl FnOnce(&File) -> io::Result<()>,
@@ -205,7 +206,8 @@ impl Growth {
         }
     }
 
-    /// Leaves nothing behind that the next attempt would trip over, or take for laid out because it has the length.
+    /// Rolls back, so that a retry neither fails on the file nor mistakes its length for finished
+    /// work.
     fn undo(&self) {
         drop(match &self.made {
             Some(path) => std::fs::remove_file(path),
@@ -214,7 +216,7 @@ impl Growth {
     }
 }
 
-/// Zeros for writes of as many bytes as are wanted, or of as many as one should have.
+/// A zero buffer of the requested size, capped at the size of one write.
 pub(super) fn zeros(wanted: usize) -> AlignedBuffer {
     let huge = (wanted >= FILL_BYTES).then(AlignedBuffer::huge);
     huge.flatten()

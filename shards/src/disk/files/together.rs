@@ -1,7 +1,7 @@
-//! What waits for the helper, and how much of it is made durable at once.
+//! Batching of the file thread's requests.
 //!
-//! Owns: taking requests, answering them; files that grow together.
-//! Never: answers before what was done is durable.
+//! Owns: receiving and answering requests; preallocating several files together.
+//! Never: answers before the work is durable.
 //! Invariants: requests take effect in order of arrival; a batch of new or growing files is written in waves and costs one
 //! flush of the file system where that is known to flush everything, else each file is written and flushed by itself.
 //! Source: docs/design/storage.md#device-contract; syncfs(2); docs/performance.md#all-numbers (P15, 10,000 partitions).
@@ -26,9 +26,10 @@ use crate::ring::Driver;
 
 /// Priority of compaction: cores and their helpers come first.
 const HOUSEKEEPING_NICE: i32 = 10;
-/// Requests taken at once: what comes after them waits for all of them.
+/// Requests per batch. Later requests wait for the whole batch.
 const TAKEN_MAX: usize = 128;
-/// From so many files on, one flush of the whole file system is cheaper than four flushes for each.
+/// From this many files on, one flush of the whole file system is cheaper than four flushes for
+/// each.
 const TOGETHER_MIN: usize = 8;
 /// Types of file systems whose `syncfs` makes everything durable, the device's cache included: ext2 to ext4, XFS, Btrfs.
 /// Others (FUSE, network file systems) may do nothing.
@@ -40,7 +41,7 @@ pub(super) struct Helper {
     /// The data directory, if its file system can be made durable at once.
     whole: Option<File>,
     filler: Filler,
-    /// The way to the thread for what takes long, once there was something.
+    /// The channel to the thread for slow work, started on first use.
     housekeeping: Option<Sender<FileRequest>>,
 }
 
@@ -104,7 +105,7 @@ impl Helper {
         }
     }
 
-    /// Leaves a request to a thread of its own, behind which everybody else comes first.
+    /// Passes a request to the low-priority housekeeping thread.
     fn hand_over(&mut self, request: FileRequest) {
         if self.housekeeping.is_none() {
             self.housekeeping = start_housekeeping(self.root.clone()).ok();
@@ -123,7 +124,7 @@ impl Helper {
     }
 }
 
-/// Starts the thread for what takes long. It ends when the sender is dropped; nobody waits for it.
+/// Starts the housekeeping thread. It ends when the sender is dropped and is never joined.
 fn start_housekeeping(root: PathBuf) -> io::Result<Sender<FileRequest>> {
     let (sender, receiver) = crossbeam_channel::unbounded::<FileRequest>();
     std::thread::Builder::new()
@@ -143,7 +144,7 @@ fn start_housekeeping(root: PathBuf) -> io::Result<Sender<FileRequest>> {
     Ok(sender)
 }
 
-/// How files are laid out that grow together.
+/// How a batch of files is filled.
 #[derive(Debug)]
 enum Filler {
     /// Nobody asked yet.
@@ -155,7 +156,7 @@ enum Filler {
 }
 
 impl Filler {
-    /// Writes what is left of each file, or notes why not.
+    /// Fills the rest of each file, or records its error.
     fn lay_out(&mut self, growths: &mut [&mut Growth]) {
         if let Self::Unmade(driver) = *self {
             *self = Self::open_ring(driver);
@@ -167,7 +168,7 @@ impl Filler {
         if let Err(fatal) = waves.lay_out(growths) {
             tracing::error!(%fatal, "files are laid out one after the other from now on");
             *self = Self::Singly;
-            // A write that is still on its way would come after what is written to the file next.
+            // A write still in flight could overwrite later writes to the file.
             let unfinished = growths.iter_mut().filter(|growth| growth.is_unfinished());
             unfinished.for_each(|growth| growth.fail(io::Error::from_raw_os_error(libc::EIO)));
         }
@@ -184,7 +185,7 @@ impl Filler {
     }
 }
 
-/// Has all files made and written, and then flushes the file system that has `directory`.
+/// Creates and fills all files, then flushes the file system of `directory`.
 fn grow_together(
     (root, directory): (&Path, &File),
     filler: &mut Filler,
@@ -216,7 +217,7 @@ fn is_flushed_whole(directory: &File) -> bool {
     kind.is_ok_and(|kind| kind.is_ok_and(|kind| WHOLE.contains(&kind)))
 }
 
-/// Makes the file, or takes the one that is to grow.
+/// Creates the file, or prepares an existing one to grow.
 fn begin(root: &Path, request: &FileRequest) -> io::Result<Growth> {
     match (&request.op, &request.target) {
         (
@@ -233,7 +234,7 @@ fn begin(root: &Path, request: &FileRequest) -> io::Result<Growth> {
     }
 }
 
-/// What is said of a file that was laid out and is durable.
+/// The outcome for a file that is filled and durable.
 fn grown(op: &FileOp, len: u64, file: Arc<File>) -> Done {
     let opened = if let FileOp::Create { file: key, .. } = op {
         Some((*key, file))

@@ -1,9 +1,9 @@
 //! Many files laid out at once.
 //!
 //! Owns: the ring of the file thread, and the zeros that it writes.
-//! Never: makes anything durable; has more on its way than one ordinary write of zeros would be.
-//! Invariants: a wave has ended before the next begins, so the zeros are nobody else's while heads are put among them; a
-//! write that fails fails its file alone.
+//! Never: makes anything durable; has more bytes in flight than one ordinary zero-filling write.
+//! Invariants: waves do not overlap, so the zero buffer is unshared while headers are copied into
+//! it; a failed write affects only its file.
 //! Source: docs/performance.md#all-numbers (P15, 10,000 partitions); docs/design/runtime.md#the-pump.
 
 use std::io;
@@ -27,10 +27,10 @@ const WRITES_MAX: usize = 32;
 struct Step {
     /// Which file.
     index: usize,
-    /// Where its bytes are among the zeros.
+    /// Its offset in the zero buffer.
     start: usize,
     bytes: usize,
-    /// How many of them are not zero.
+    /// Length of its header.
     head: usize,
 }
 
@@ -53,10 +53,10 @@ impl Waves {
         })
     }
 
-    /// Writes all that is left of each file, or notes why not.
+    /// Fills the rest of each file, or records its error.
     ///
     /// # Errors
-    /// The ring is of no use any more. Files that are unfinished then may still be written to, and must not be used.
+    /// The ring is broken. Unfinished files may still receive writes and must not be used.
     pub(super) fn lay_out(&mut self, growths: &mut [&mut Growth]) -> Result<(), Fatal> {
         loop {
             let steps = self.start(growths)?;
@@ -129,7 +129,7 @@ impl Waves {
         Ok(())
     }
 
-    /// The zeros, which the kernel has no more.
+    /// The zero buffer, once the kernel has released it.
     fn own_zeros(&mut self) -> Result<&mut [u8], Fatal> {
         let zeros = Arc::get_mut(&mut self.zeros);
         let zeros = zeros.ok_or_else(|| broken("zeros are still being written".to_owned()))?;

@@ -1,7 +1,7 @@
-//! Clients that were turned away.
+//! Tests of refused connections.
 //!
-//! Owns: real sockets, for their end is what counts.
-//! Never: waits for a time; the tests say what time it is.
+//! Owns: real sockets, because the tests observe their close.
+//! Never: sleeps; time is passed in.
 //! Invariants: port 0.
 //! Source: KIP-612.
 

@@ -1,4 +1,4 @@
-//! Which queue a job takes, and who works on it.
+//! Tests of job queues and their threads.
 
 use super::*;
 use crate::mailbox::mailbox;

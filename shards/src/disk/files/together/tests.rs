@@ -13,7 +13,7 @@ use crate::mailbox::{Letter, mailbox};
 use crate::ring::Driver;
 use crate::waker::Waker;
 
-/// Has `count` files made in `root` and gives the outcomes.
+/// Creates `count` files in `root` and returns the outcomes.
 fn make(driver: Driver, root: &Path, whole: Option<std::fs::File>, count: usize) -> Vec<IoOutcome> {
     let (reply, mailbox) = mailbox(Arc::new(Waker::new().unwrap()));
     let requests = (0..count as u64).map(|number| FileRequest {

@@ -60,7 +60,7 @@ fn every_file_has_its_own_head_and_zeros_whatever_wave_it_is_in(driver: Driver) 
         let contents = std::fs::read(root.path().join(number.to_string())).unwrap();
         assert!(contents == expected(number, len), "file {number}");
     }
-    // Heads of one turn are not in the next.
+    // Headers must not leak into the next wave.
     let mut growths = [Growth::of_new(&root.path().join("bare"), 77_824, Bytes::new()).unwrap()];
     lay_out(&mut waves, &mut growths);
     let bare = std::fs::read(root.path().join("bare")).unwrap();
