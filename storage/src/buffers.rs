@@ -3,7 +3,7 @@
 //! Owns: the buffer types and the byte budget of a read.
 //! Never: imports another module of this crate.
 //! Invariants: bytes that were handed out do not change while a holder exists.
-//! Source: architecture.md A3.
+//! Source: ARCHITECTURE.md#invariants (A3).
 
 pub(crate) mod arena;
 pub(crate) mod pieces;
@@ -15,7 +15,7 @@ pub use pieces::Pieces;
 /// How much a read may return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadBudget {
-    /// Bytes at most.
+    /// The maximum number of bytes.
     pub bytes_max: usize,
     /// Return the first batch whole even if it is larger.
     pub at_least_one: bool,
@@ -26,6 +26,6 @@ pub struct ReadBudget {
 pub(crate) struct Gathered {
     /// The batches.
     pub(crate) bytes: Bytes,
-    /// Bytes of the memory that they lie in.
+    /// The capacity of that buffer.
     pub(crate) memory: usize,
 }

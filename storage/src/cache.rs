@@ -1,10 +1,10 @@
 //! Verified batches of segments, kept in memory up to a byte bound.
 //!
-//! Owns: blocks read back from segments or just written to them, which to forget, and the memory of those for others.
-//! Never: holds bytes that were not verified; decides what to read.
-//! Invariants: blocks of one log that start inside another do not exist; a block that somebody waits for
-//! stays until it was read once or its waiting time is over, so a small cache still makes progress.
-//! Source: performance.md P9, architecture.md A3.
+//! Owns: the cached blocks, their eviction, and the reuse of their memory.
+//! Never: holds unverified bytes, or starts a read.
+//! Invariants: a new block replaces the blocks of its log that start inside it. A block with a waiting reader stays until
+//! it is read or the wait expires, so even a small cache makes progress.
+//! Source: docs/performance.md#all-numbers (P9), ARCHITECTURE.md#invariants (A3).
 
 mod places;
 pub(super) mod spares;
@@ -12,6 +12,7 @@ pub(super) mod spares;
 use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
+use model::invariant;
 use model::offset::Offset;
 use model::time::Instant;
 use smallvec::SmallVec;
@@ -22,10 +23,10 @@ use crate::log::Records;
 use places::Places;
 use spares::Spares;
 
-/// Memory of an entry besides its batches, estimated.
+/// The estimated overhead of one entry.
 const ENTRY_BYTES: usize = 256;
 
-/// Where one batch lies in a block.
+/// The location of one batch in a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CachedBatch {
     pub(crate) base: Offset,
@@ -33,7 +34,7 @@ pub(crate) struct CachedBatch {
     pub(crate) max_timestamp: i64,
     /// Index into the block's pieces.
     pub(crate) piece: usize,
-    /// Range in that piece; empty if compaction left no record, since readers do without such a batch.
+    /// The range in that piece. It is empty for a batch without records, which readers skip.
     pub(crate) start: usize,
     pub(crate) end: usize,
 }
@@ -44,13 +45,17 @@ pub(crate) struct CachedBlock {
     pieces: SmallVec<[Bytes; 1]>,
     batches: Vec<CachedBatch>,
     bytes: usize,
-    /// Bytes of the memory that its only piece lies in, if it is used again.
+    /// The capacity of the block's only buffer, if that buffer can be reused.
     gathered: Option<usize>,
 }
 
 impl CachedBlock {
     /// Adds the only piece of this block; returns its index.
     pub(crate) fn push_gathered(&mut self, gathered: Gathered) -> usize {
+        debug_assert!(
+            gathered.bytes.len() <= gathered.memory,
+            "the cache counts the whole buffer"
+        );
         assert!(self.pieces.is_empty(), "what is gathered is one piece");
         self.pieces.push(gathered.bytes);
         self.bytes = gathered.memory;
@@ -58,8 +63,12 @@ impl CachedBlock {
         0
     }
 
-    /// Adds a piece of memory that batches lie in; returns its index.
+    /// Adds a buffer of batches and returns its index.
     pub(crate) fn push_piece(&mut self, piece: Bytes) -> usize {
+        debug_assert!(
+            self.gathered.is_none(),
+            "a reusable buffer is the only piece of its block"
+        );
         self.bytes += piece.len();
         self.pieces.push(piece);
         self.pieces.len() - 1
@@ -67,6 +76,16 @@ impl CachedBlock {
 
     /// Adds the next batch.
     pub(crate) fn push_batch(&mut self, batch: CachedBatch) {
+        debug_assert!(
+            self.last().is_none_or(|last| last < batch.base),
+            "the batches of a block are sorted"
+        );
+        debug_assert!(
+            self.pieces
+                .get(batch.piece)
+                .is_some_and(|piece| batch.end <= piece.len()),
+            "a batch ends inside an existing piece"
+        );
         assert!(batch.start <= batch.end, "a batch lies in its piece");
         self.batches.push(batch);
     }
@@ -92,8 +111,8 @@ impl CachedBlock {
         self.slice(batch.piece, batch.start, batch.end)
     }
 
-    /// Adds whole batches from the one that contains `from`, all below `upto`, to `out`; neighbours in one
-    /// piece become one slice. Returns the bytes added and the offset after the last batch added.
+    /// Adds the batches in `[from, upto)` to `out`, starting with the one that contains `from`. Adjacent batches become one
+    /// slice. Returns the number of bytes added and the offset after the last batch.
     pub(crate) fn read(
         &self,
         (from, upto): (Offset, Offset),
@@ -133,6 +152,7 @@ impl CachedBlock {
         if let Some((piece, start, end)) = open {
             out.push(self.slice(piece, start, end));
         }
+        debug_assert!(next <= upto.max(from), "a read stops at its upper bound");
         (added, next)
     }
 
@@ -158,9 +178,9 @@ struct Entry {
     block: CachedBlock,
     memory: usize,
     is_referenced: bool,
-    /// Somebody waits for it; not evicted before this.
+    /// A reader waits for the block, so it is not evicted before this instant.
     wanted_until: Option<Instant>,
-    /// Tells its place in the queue from those of earlier blocks with the same key.
+    /// Distinguishes this entry from earlier ones with the same key in the eviction queue.
     ticket: u64,
 }
 
@@ -190,18 +210,22 @@ impl BlockCache {
         }
     }
 
-    /// Empty memory for `len` bytes, if there is some of a block that was forgotten.
+    /// Returns an empty buffer for `len` bytes, from an evicted block if possible.
     pub(crate) fn memory(&mut self, len: usize) -> BytesMut {
         self.spares.memory(len)
     }
 
-    /// An empty block for so many batches.
+    /// Returns an empty block with room for `batches` batches.
     pub(crate) fn block(&mut self, batches: usize) -> CachedBlock {
         self.spares.block(batches)
     }
 
-    /// Whether another block may be loaded: those that are waited for leave room, or there are none.
+    /// Whether another block may be loaded without evicting one that a reader waits for.
     pub(crate) fn has_room(&mut self, now: Instant) -> bool {
+        debug_assert!(
+            self.wanted_bytes <= self.bytes,
+            "protected blocks are part of the cache"
+        );
         if self.wanted_bytes >= self.bytes_max && self.wanted_bytes > 0 {
             self.end_waits(now);
         }
@@ -217,6 +241,7 @@ impl BlockCache {
         wanted_until: Option<Instant>,
     ) {
         let (Some(base), Some(last)) = (block.base(), block.last()) else {
+            // An empty block has nothing to cache.
             return;
         };
         self.remove_range(log, base, last.next());
@@ -242,7 +267,7 @@ impl BlockCache {
     }
 
     /// The block that contains `offset`.
-    pub(crate) fn find(&mut self, log: LogId, offset: Offset) -> Option<&CachedBlock> {
+    pub(crate) fn find_block(&mut self, log: LogId, offset: Offset) -> Option<&CachedBlock> {
         let entry = self.places.last_upto_mut(log, offset)?;
         if entry.block.last().is_none_or(|last| last < offset) {
             return None;
@@ -260,7 +285,7 @@ impl BlockCache {
         found.is_some_and(|entry| entry.block.last().is_some_and(|last| last >= offset))
     }
 
-    /// Forgets every block of a log that starts in `[from, upto)`.
+    /// Removes every block of a log that starts in `[from, upto)`.
     pub(crate) fn remove_range(&mut self, log: LogId, from: Offset, upto: Offset) {
         while let Some(base) = self.places.first_from(log, from)
             && base < upto
@@ -274,7 +299,7 @@ impl BlockCache {
         self.bytes
     }
 
-    /// Blocks whose readers never came are protected no longer.
+    /// Ends the protection of blocks whose readers did not return in time.
     fn end_waits(&mut self, now: Instant) {
         let is_over = |entry: &&mut Entry| entry.wanted_until.is_some_and(|until| until <= now);
         for entry in self.places.iter_mut().filter(is_over) {
@@ -283,10 +308,10 @@ impl BlockCache {
         }
     }
 
-    /// Forgets the block of a log that starts at `base`.
+    /// Removes the block of a log that starts at `base`.
     fn remove(&mut self, log: LogId, base: Offset) {
         let Some((entry, list)) = self.places.remove(log, base) else {
-            return;
+            invariant!("only a cached block is removed");
         };
         if let Some(list) = list {
             self.spares.keep_list(list);
@@ -296,6 +321,10 @@ impl BlockCache {
             self.wanted_bytes -= entry.memory;
         }
         self.spares.keep(entry.block);
+        debug_assert!(
+            self.places.len() > 0 || self.bytes == 0,
+            "an empty cache counts no bytes"
+        );
     }
 
     fn evict(&mut self, now: Instant) {
@@ -304,10 +333,11 @@ impl BlockCache {
         while self.bytes > self.bytes_max && turns > 0 && self.places.len() > 1 {
             turns -= 1;
             let Some((log, base, ticket)) = self.queue.pop_front() else {
-                return;
+                invariant!("every cached block is in the eviction queue");
             };
             let entry = self.places.last_upto_mut(log, base);
             let Some(entry) = entry.filter(|entry| entry.ticket == ticket) else {
+                // The block was removed or replaced after it was queued.
                 continue;
             };
             let is_wanted = entry.wanted_until.is_some_and(|until| until > now);
@@ -331,6 +361,10 @@ impl BlockCache {
                 entry.is_some_and(|entry| entry.ticket == *ticket)
             });
         }
+        debug_assert!(
+            self.queue.len() >= self.places.len(),
+            "every block can be evicted"
+        );
     }
 }
 

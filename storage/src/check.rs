@@ -1,10 +1,10 @@
 //! Offline verification of a whole data directory.
 //!
-//! Owns: reading everything once and saying what is wrong.
+//! Owns: reading every file once and reporting the problems.
 //! Never: changes a byte; stops at the first problem.
-//! Invariants: what a start would repair without loss is `Repairable`; only lost or unreadable acknowledged
-//! data, and what keeps a start from starting, is `Damage`.
-//! Source: reliability.md 2.4 to 2.6.
+//! Invariants: a problem that recovery repairs without loss is `Repairable`. `Damage` means that acknowledged data is lost
+//! or that the broker cannot start.
+//! Source: docs/design/recovery.md#verdicts, docs/design/recovery.md#steps, docs/design/recovery.md#damage.
 
 mod derived;
 mod orphans;
@@ -28,10 +28,10 @@ use crate::recovery::replay::LogReplay;
 use crate::recovery::segment_batches::BatchDepth;
 use crate::recovery::superblock::read_superblock;
 
-/// What a check found.
+/// The result of a check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckReport {
-    /// Everything worth saying, in the order of discovery; bounded.
+    /// The findings in the order of discovery. Their number is bounded.
     pub findings: Vec<Finding>,
     /// Findings that were not kept because there were too many.
     pub findings_dropped: u64,
@@ -41,7 +41,7 @@ pub struct CheckReport {
     pub batches: u64,
     /// Records in them.
     pub records: u64,
-    /// Bytes of them.
+    /// Their size in bytes.
     pub bytes: u64,
     worst: Option<Severity>,
 }
@@ -51,14 +51,14 @@ pub struct CheckReport {
 pub enum Verdict {
     /// Nothing to do.
     Clean,
-    /// A start puts everything right without losing acknowledged data.
+    /// The next start repairs every problem without losing acknowledged data.
     Repairable,
     /// Acknowledged data is lost or cannot be read, or no start is possible.
     Damaged,
 }
 
 impl CheckReport {
-    /// Adds what somebody else found in the same directory.
+    /// Adds a finding from another check of the same directory.
     pub fn push(&mut self, finding: Finding) {
         self.worst = self.worst.max(Some(finding.severity));
         self.findings.push(finding);
@@ -75,8 +75,8 @@ impl CheckReport {
     }
 }
 
-/// Reads a data directory whole: superblocks, manifests, journals, every group and batch of every segment,
-/// derived files. No broker may run in it meanwhile.
+/// Verifies the superblocks, manifests, journals, segments and derived files of a data directory. No broker may be running
+/// in it.
 pub fn check<D: Disk>(disk: &D) -> CheckReport {
     let mut checker = Checker {
         disk,
@@ -87,12 +87,12 @@ pub fn check<D: Disk>(disk: &D) -> CheckReport {
     };
     let shards = checker.superblock();
     for shard in checker.cores(shards) {
-        if let Err(error) = checker.core(shard) {
-            checker.fail(&error);
+        if let Err(error) = checker.check_core(shard) {
+            checker.report_error(&error);
         }
     }
-    if let Err(error) = orphans::look(disk, &checker.states, &mut checker.findings) {
-        checker.fail(&error);
+    if let Err(error) = orphans::check_files(disk, &checker.states, &mut checker.findings) {
+        checker.report_error(&error);
     }
     let mut report = checker.report;
     report.worst = checker.findings.worst();
@@ -110,7 +110,7 @@ struct Checker<'c, D> {
 }
 
 impl<D: Disk> Checker<'_, D> {
-    /// Number of cores, if a superblock tells.
+    /// Returns the number of cores, or zero if there is no valid superblock.
     fn superblock(&mut self) -> u16 {
         let finding = match read_superblock(self.disk) {
             Ok(Some(superblock)) => return superblock.shards,
@@ -125,7 +125,7 @@ impl<D: Disk> Checker<'_, D> {
         0
     }
 
-    /// Whether a first start began to write a superblock and came no further: the next one begins anew.
+    /// Whether the first start was interrupted while it wrote the superblock. The next start formats the directory again.
     fn is_begun(&self) -> bool {
         let entries = self.disk.list("").unwrap_or_default();
         let is_data = |entry: &DirEntry| entry.is_dir && entry.name != "lost+found";
@@ -133,13 +133,13 @@ impl<D: Disk> Checker<'_, D> {
         entries.iter().any(is_slot) && !entries.iter().any(is_data)
     }
 
-    /// The cores that should be there and those that are.
+    /// The cores that the superblock names or that have a directory.
     fn cores(&mut self, shards: u16) -> Vec<ShardId> {
         let mut cores: Vec<ShardId> = (0..shards).map(ShardId::new).collect();
         let entries = match self.disk.list("") {
             Ok(entries) => entries,
             Err(source) => {
-                self.fail(&RecoverError::Io {
+                self.report_error(&RecoverError::Io {
                     file: ".".to_owned(),
                     source,
                 });
@@ -152,7 +152,7 @@ impl<D: Disk> Checker<'_, D> {
         {
             if !cores.contains(&core) {
                 cores.push(core);
-                // An unreadable superblock says nothing about cores, and was reported itself.
+                // An unreadable superblock was already reported, and it gives no core count to compare with.
                 if shards > 0 {
                     let what = "the superblock knows of no such core";
                     self.findings
@@ -163,7 +163,11 @@ impl<D: Disk> Checker<'_, D> {
         cores
     }
 
-    fn core(&mut self, shard: ShardId) -> Result<(), RecoverError> {
+    fn check_core(&mut self, shard: ShardId) -> Result<(), RecoverError> {
+        assert!(
+            !self.states.contains_key(&shard),
+            "each core is checked once"
+        );
         let walk = match choose(self.disk, shard)? {
             Chosen::Fresh => {
                 let what = "the core was never started";
@@ -179,8 +183,8 @@ impl<D: Disk> Checker<'_, D> {
                 walk
             }
         };
-        self.manifest(&walk);
-        self.claim(shard, &walk.state);
+        self.check_manifest(&walk);
+        self.check_owners(shard, &walk.state);
         self.states.insert(shard, walk.state.clone());
         let reading = Reading {
             shard,
@@ -188,20 +192,28 @@ impl<D: Disk> Checker<'_, D> {
             depth: BatchDepth::Checksum,
         };
         let examined = examine(self.disk, reading, Chosen::File(walk, Vec::new()).state())?;
+        assert!(
+            !examined.is_clean,
+            "a check never trusts the clean marker (I8)"
+        );
         self.findings.append(examined.findings);
         report_torn(&examined.journals, &mut self.findings);
         if let Some(error) = examined.refusal {
-            self.fail(&error);
+            self.report_error(&error);
         }
         for scan in examined.scans.values() {
-            derived::look(self.disk, scan, &mut self.findings)?;
+            derived::check_files(self.disk, scan, &mut self.findings)?;
         }
         self.count(&examined.scans, &examined.replays);
         self.states.insert(shard, examined.state);
         Ok(())
     }
 
-    fn manifest(&mut self, walk: &ManifestWalk) {
+    fn check_manifest(&mut self, walk: &ManifestWalk) {
+        assert!(
+            !matches!(walk.ending, Ending::Damaged(_)),
+            "`choose` reports a damaged manifest itself"
+        );
         let path = walk.file.path.as_str();
         let finding =
             |severity, what: &str| Finding::new(severity, path, what).at(walk.file.position);
@@ -225,8 +237,8 @@ impl<D: Disk> Checker<'_, D> {
         }
     }
 
-    /// A partition belongs to one core.
-    fn claim(&mut self, shard: ShardId, state: &ManifestState) {
+    /// Reports a partition that two cores own.
+    fn check_owners(&mut self, shard: ShardId, state: &ManifestState) {
         for log in state.logs.values() {
             if let Some(other) = self.owners.insert(log.tp, shard) {
                 let what = format!("the partition is on core {other} as well");
@@ -237,6 +249,10 @@ impl<D: Disk> Checker<'_, D> {
     }
 
     fn count(&mut self, scans: &BTreeMap<LogId, LogScan>, replays: &BTreeMap<LogId, LogReplay>) {
+        debug_assert!(
+            scans.keys().eq(replays.keys()),
+            "segments and journal are counted for the same logs"
+        );
         for scan in scans.values() {
             self.report.segments += scan.scanned;
             self.report.batches += scan.batches;
@@ -254,7 +270,7 @@ impl<D: Disk> Checker<'_, D> {
         }
     }
 
-    fn fail(&mut self, error: &RecoverError) {
+    fn report_error(&mut self, error: &RecoverError) {
         let finding = match error {
             RecoverError::Io { file, source } => {
                 Finding::new(Severity::Damage, file, source.to_string())

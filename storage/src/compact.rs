@@ -1,10 +1,11 @@
-//! Compaction: sealed segments written anew, without the records that newer ones replace.
+//! Compaction: rewriting sealed segments without the records that newer ones replace.
 //!
 //! Owns: [`Job`], which records stay, the files of the new segments.
-//! Never: changes a file that it reads; decides when it runs; tells the manifest: a new file counts for nothing before that.
-//! Invariants: no record changes its offset; offsets stay dense, an empty batch stands for a run of removed ones; the last batch of the
-//! range stays as it is, so that readers reach the end; what was committed in a transaction needs no marker any more.
-//! Source: kafka.md 3.6, reliability.md 2.8; KIP-534.
+//! Never: changes an input file, decides when to run, or writes the manifest. A new file counts only once the manifest
+//! names it.
+//! Invariants: no record changes its offset. An empty batch stands for each run of removed offsets. The last batch of the
+//! range stays, so that readers reach the end. Committed records no longer need their transaction marker.
+//! Source: docs/design/kafka.md#compaction, docs/design/storage.md#retention; KIP-534.
 
 mod keys;
 mod output;
@@ -16,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::batch::BatchError;
 use model::ids::{ProducerEpoch, ProducerId, TopicPartition};
+use model::invariant;
 use model::offset::Offset;
 use model::prng::Prng;
 
@@ -30,7 +32,7 @@ pub use progress::Progress;
 use reading::Reading;
 use sieve::{Fate, Sieve};
 
-/// errno of bytes that are not what they should be (`EBADMSG`).
+/// The errno for corrupt input (`EBADMSG`).
 const EBADMSG: i32 = 74;
 
 /// A sealed segment that is to be replaced.
@@ -42,7 +44,7 @@ pub struct Source {
     pub base: Offset,
     /// First offset after it.
     pub upto: Offset,
-    /// Below it the segment was compacted before; `None` if it never was.
+    /// The offset up to which the segment is already compacted, or `None` if it never was.
     pub clean_upto: Option<Offset>,
     /// File position after its last group.
     pub valid_end: u64,
@@ -52,42 +54,46 @@ pub struct Source {
     pub created_ms: i64,
 }
 
-/// What is compacted: the oldest segments of one log, without a gap.
+/// One compaction: the oldest segments of one log, without a gap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Job {
-    /// Whose.
+    /// The log.
     pub log: LogId,
     /// Its partition.
     pub tp: TopicPartition,
     /// Oldest first.
     pub sources: Vec<Source>,
-    /// Transactions whose records go.
+    /// The aborted transactions, whose records are removed.
     pub aborted: Vec<Aborted>,
     /// Last offsets of the newest batch of each idempotent producer: its sequence must not be forgotten.
     pub newest: BTreeSet<Offset>,
-    /// Producers whose newest generation has no batch here: its marker keeps older ones out.
+    /// Producers without a batch in their newest epoch. Their marker must stay, because it fences older epochs.
     pub fenced: BTreeMap<ProducerId, ProducerEpoch>,
     /// How long a tombstone stays after the compaction that first saw it, ms.
     pub tombstones_ms: u64,
-    /// Bytes of one new segment at most, unless a single old one is larger.
+    /// The maximum size of a new segment, unless a single old one is larger.
     pub segment_bytes: u64,
-    /// Bytes that the new segments may take together; what does not fit is left for the next time.
+    /// The maximum total size of the new segments. The rest waits for the next job.
     pub bytes_max: u64,
-    /// Keys remembered at most; what comes after them is compacted the next time.
+    /// The maximum number of keys in memory. Later records wait for the next job.
     pub keys_max: usize,
     /// Wall clock, ms.
     pub now_ms: i64,
-    /// For the uids of new files, and against keys that were chosen to collide.
+    /// The seed for file uids and key hashes.
     pub seed: u64,
     /// Progress and rate limit.
     pub progress: Progress,
 }
 
-/// Writes the new segments. Each takes the place of whole old ones, and they may do so one after the other, oldest first.
+/// Writes the new segments. Each one replaces whole old segments, so they can be installed one at a time, oldest first.
 ///
 /// # Errors
-/// The device failed or is full, or an old segment is damaged or gone. Nothing is left behind.
+/// The device failed or is full, or an old segment is corrupt or missing. The new files are removed.
 pub fn compact<W: Workshop>(disk: &mut W, job: &Job) -> Result<Vec<SealedSegment>, IoError> {
+    debug_assert!(
+        job.sources.is_sorted_by(|a, b| a.upto == b.base),
+        "a job covers adjacent segments"
+    );
     let mut work = Work {
         job,
         prng: Prng::new(job.seed),
@@ -99,11 +105,12 @@ pub fn compact<W: Workshop>(disk: &mut W, job: &Job) -> Result<Vec<SealedSegment
         let made = work.made.iter().map(|segment| segment.path.as_str());
         let open = work.open.iter().map(Output::path);
         for path in made.chain(open) {
-            // What cannot be removed now is an orphan, which a later start removes.
+            // A file that cannot be removed now is an orphan, which a later start removes.
             disk.remove(path).ok();
         }
         return Err(error);
     }
+    debug_assert!(work.open.is_none(), "every output file is finished");
     Ok(work.made)
 }
 
@@ -143,9 +150,11 @@ impl Work<'_> {
                 if self.open.is_none() {
                     self.open = Some(Output::new(origin(), self.prng.bytes16()));
                 }
-                let Some(open) = &mut self.open else { continue };
+                let Some(open) = &mut self.open else {
+                    invariant!("an output file was just opened")
+                };
                 for (info, batch) in piece.batches() {
-                    match sieve.judge(&info, batch)? {
+                    match sieve.judge_batch(&info, batch)? {
                         Fate::Same => open.push(batch)?,
                         Fate::Changed(batch) => open.push(&batch)?,
                         Fate::Gone => open.skip(&info)?,
@@ -175,7 +184,7 @@ impl Work<'_> {
     }
 }
 
-/// Something in an old segment is not what it should be: it stays as it is, for whoever looks at it.
+/// The error for a corrupt input segment. The segment stays unchanged for inspection.
 const fn damaged() -> IoError {
     IoError::Device(EBADMSG)
 }

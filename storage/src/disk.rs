@@ -3,7 +3,7 @@
 //! Owns: the traits [`Disk`] and [`Workshop`], and their errors.
 //! Never: runs on a data core that serves requests; a running store uses [`crate::Io`].
 //! Invariants: a change through [`Disk`] is durable when the call returns.
-//! Source: reliability.md 2.1.
+//! Source: docs/design/storage.md#device-contract.
 
 pub mod memory;
 
@@ -27,11 +27,11 @@ pub struct DirEntry {
 
 /// A data directory. Paths are relative, separated by `/`. Every change is durable when the call returns.
 pub trait Disk {
-    /// Makes everything durable that was ever written, whoever wrote it. A process that was killed may have
-    /// left writes that the device has not kept yet; nothing may be decided from them before.
+    /// Makes all earlier writes durable, including those of other processes. A killed process may have left writes in a
+    /// volatile cache, and recovery must not base a decision on them.
     ///
     /// # Errors
-    /// The device failed; what it holds is not known.
+    /// The device failed, and its contents are unknown.
     fn flush(&mut self) -> Result<(), IoError>;
     /// Entries of a directory, sorted by name; empty if it does not exist.
     ///
@@ -43,8 +43,7 @@ pub trait Disk {
     /// # Errors
     /// `NotFound`, or the device failed.
     fn read(&self, path: &str, position: u64, len: usize) -> Result<Vec<u8>, IoError>;
-    /// These bytes of a file are read soon: a disk that can have them by then begins now. If there are several parts, perhaps
-    /// no others; if it is one, what follows may be read too. A hint, no more.
+    /// Hints that these parts of a file will be read soon. With a single part, the bytes after it may be read too.
     fn prefetch(&self, path: &str, parts: &[Range<u64>]) {
         let _: (&str, &[Range<u64>]) = (path, parts);
     }
@@ -77,13 +76,13 @@ pub trait Disk {
 
 /// A data directory in which new files are written piece by piece, while cores serve from others.
 pub trait Workshop: Disk {
-    /// Adds bytes to the end of a file. The first ones create it, and its directories.
+    /// Appends bytes to a file. The first call creates the file and its directories.
     ///
     /// # Errors
     /// The device failed or is full.
     fn append(&mut self, path: &str, bytes: &[u8]) -> Result<(), IoError>;
 
-    /// Makes a file durable that was appended to, and its name.
+    /// Makes an appended file and its directory entry durable.
     ///
     /// # Errors
     /// The device failed.

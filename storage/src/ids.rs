@@ -3,11 +3,11 @@
 //! Owns: the number types that every other module shares.
 //! Never: imports another module of this crate.
 //! Invariants: no identifier is used twice while the process runs; a [`LogId`] is never used twice (I13).
-//! Source: reliability.md 2.3.
+//! Source: docs/design/storage.md#invariants.
 
 use model::table::Number;
 
-/// A log inside one store. Never reused, also not after a delete (I13).
+/// Identifies a log in one store. An id is never reused, even after a deletion (I13).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogId(pub u64);
 
@@ -33,6 +33,6 @@ pub(crate) struct SegmentAt {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FileKey(pub u64);
 
-/// Correlates an [`Io`] with its completion.
+/// Correlates an [`Io`](crate::Io) with its completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IoId(pub u64);

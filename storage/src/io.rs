@@ -1,14 +1,16 @@
-//! What the store wants done to files, as plain descriptions.
+//! The I/O operations that a store asks its shell to perform.
 //!
 //! Owns: the I/O alphabet between [`crate::Store`] and a shell.
 //! Never: performs it.
 //! Invariants: writes are whole 4 KiB blocks at 4 KiB positions and durable when reported done; a path
 //! is relative to the data directory.
-//! Source: architecture.md A3, reliability.md 2.1.
+//! Source: ARCHITECTURE.md#invariants (A3), docs/design/storage.md#device-contract.
 
 pub(crate) mod alarm;
 mod memory;
 pub(crate) mod outbox;
+pub(crate) mod space;
+pub(crate) mod watchdog;
 
 use bytes::Bytes;
 use model::limits::BLOCK_BYTES;
@@ -21,10 +23,10 @@ use crate::disk::IoError;
 use crate::ids::{FileKey, IoId};
 use crate::log::SealedSegment;
 
-/// Bytes that a file gets at its start with its creation, at most: both copies of a segment's header.
+/// The maximum size of the initial contents of a new file: both copies of a segment header.
 pub const HEAD_BYTES_MAX: usize = 2 * BLOCK_BYTES;
 
-/// One thing to carry out.
+/// One I/O operation.
 #[derive(Debug)]
 pub enum Io {
     /// Write these pieces back to back at `position`, zero-padded to `len`, with O_DIRECT and RWF_DSYNC.
@@ -56,7 +58,7 @@ pub enum Io {
     File {
         /// Correlation.
         id: IoId,
-        /// What.
+        /// The operation.
         op: FileOp,
     },
 }
@@ -64,22 +66,22 @@ pub enum Io {
 /// Operations on names and sizes; all durable (including directory entries) when reported done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FileOp {
-    /// Create missing parent directories, create the file exclusively, fill it with `head` and then zeros up to `len`,
-    /// flush it and its directory, open it as `file`. If power fails before that is reported done, any part of it may
-    /// be there: no file, one that is too short, one with its length and any sectors of `head`.
+    /// Create the file exclusively, with its parent directories. Fill it with `head` and then zeros up to `len`, flush it
+    /// and its directory, and open it as `file`. A power loss before completion may leave no file, a short file, or any
+    /// sectors of `head`.
     Create {
-        /// Key from now on.
+        /// The key for later operations.
         file: FileKey,
         /// Relative path.
         path: String,
         /// Multiple of 4096.
         len: u64,
-        /// First bytes, at most [`HEAD_BYTES_MAX`] and at most `len`; what is known of them now.
+        /// The initial contents, at most [`HEAD_BYTES_MAX`] and at most `len` bytes.
         head: Bytes,
     },
     /// Open an existing file as `file` (read and write, O_DIRECT). `IoOutcome::Done { len }` carries its length.
     Open {
-        /// Key from now on.
+        /// The key for later operations.
         file: FileKey,
         /// Relative path.
         path: String,
@@ -115,16 +117,14 @@ pub enum FileOp {
         /// Relative path.
         path: String,
     },
-    /// Cut a file that will not be written again to `len` bytes, to give room back. Nothing depends on it: it need not
-    /// be durable.
+    /// Shorten a finished file to `len` bytes to free space. The change need not be durable.
     Truncate {
         /// Relative path.
         path: String,
-        /// Multiple of 4096, at most the present length.
+        /// Multiple of 4096, at most the current length.
         len: u64,
     },
-    /// Write segments anew without what newer records replace; see [`compact`](crate::compact()). It takes long and must not hold up
-    /// the others.
+    /// Run a compaction; see [`compact`](crate::compact()). It takes long and must not delay other operations.
     Compact(Box<Job>),
     /// Report free and total bytes of the file system.
     Space,
@@ -142,15 +142,15 @@ pub enum IoOutcome {
         /// Length of the file.
         len: u64,
     },
-    /// `Compact`: the new segments, durable and named by nothing.
+    /// `Compact`: the new segments. They are durable, but the manifest does not name them yet.
     Compacted(Vec<SealedSegment>),
     /// `Space`.
     Space {
         /// Bytes free for this process.
         free: u64,
-        /// Bytes in all.
+        /// The total in bytes.
         total: u64,
     },
-    /// It failed; never retried (A10).
+    /// The operation failed. It is never retried (A10).
     Failed(IoError),
 }

@@ -2,16 +2,18 @@
 //!
 //! Owns: configuration, read outcomes, producer admission verdicts.
 //! Never: performs I/O.
-//! Invariants: log start <= stored end <= log end, durable end <= stored end; all four only grow (except by `truncate`,
-//! which does not exist on one broker).
-//! Source: reliability.md 1.4, 2.2.
+//! Invariants: log start <= stored end <= log end, and durable end <= stored end. All four only grow.
+//! Source: docs/design/storage.md#write-path, docs/design/storage.md#layout.
 
+mod append;
+mod checkpoint;
 pub mod epochs;
 pub mod index;
 pub mod producers;
 mod sealed;
 pub(crate) mod segment;
 pub(crate) mod state;
+pub(crate) mod table;
 pub mod transactions;
 pub(crate) mod write_buffer;
 
@@ -49,18 +51,18 @@ pub struct LogConfig {
     pub retention_bytes: Option<u64>,
     /// Whether `cleanup.policy` has `delete`.
     pub is_delete_policy: bool,
-    /// What `cleanup.policy` means if it has `compact`.
+    /// The compaction settings, if `cleanup.policy` includes `compact`.
     pub compaction: Option<Compaction>,
 }
 
-/// When older records of a key go.
+/// The settings that decide when older records of a key are removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compaction {
     /// `min.compaction.lag.ms`: younger records are not touched.
     pub min_lag_ms: u64,
-    /// `max.compaction.lag.ms`: after this time a record is compacted however few there are.
+    /// `max.compaction.lag.ms`: a record this old is compacted regardless of the dirty ratio.
     pub max_lag_ms: u64,
-    /// `min.cleanable.dirty.ratio`: share of bytes never compacted that is enough, millionths.
+    /// `min.cleanable.dirty.ratio`: the uncompacted share that starts a compaction, in millionths.
     pub dirty_ppm: u32,
     /// `delete.retention.ms`: how long a tombstone stays.
     pub tombstones_ms: u64,
@@ -81,7 +83,7 @@ impl Default for LogConfig {
     }
 }
 
-/// Memory that read batches lie in, in order. Most reads find one piece and need no memory of their own for the list.
+/// The buffers that a read returns, in order. Most reads return one, which needs no allocation.
 pub type Records = SmallVec<[Bytes; 1]>;
 
 /// Result of a read.
@@ -94,7 +96,7 @@ pub enum ReadOutcome {
         /// Sum of their lengths.
         bytes: usize,
     },
-    /// A read of the device is on its way; ask again after `StoreEvent::Readable` for this log.
+    /// A read of the device is in flight; ask again after `StoreEvent::Readable` for this log.
     Pending,
     /// Unreadable from this offset on.
     Damaged(Offset),
@@ -107,15 +109,15 @@ pub enum TimeLookup {
     Found(Offset, i64),
     /// None qualifies.
     NotFound,
-    /// As [`ReadOutcome::Pending`].
+    /// See [`ReadOutcome::Pending`].
     Pending,
-    /// So much was looked through in vain that others come first; asked again, it goes on from there.
+    /// The search used its budget and yields to other work. The next call continues it.
     Yielded,
-    /// As [`ReadOutcome::Damaged`].
+    /// See [`ReadOutcome::Damaged`].
     Damaged(Offset),
 }
 
-/// Verdict on a producer's batch before it is appended.  spec: kafka.md 4.9
+/// Verdict on a producer's batch before it is appended.  spec: docs/design/kafka.md#idempotence
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admit {
     /// Append it.
@@ -133,14 +135,14 @@ pub enum Admit {
     OutOfOrder {
         /// Expected.
         expected: u32,
-        /// In the batch.
+        /// The sequence in the batch.
         got: u32,
     },
     /// Older producer epoch.
     Fenced,
 }
 
-/// What a partition's log looks like from outside.
+/// The offsets and the epoch of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogBounds {
     /// First readable offset.
@@ -153,20 +155,20 @@ pub struct LogBounds {
     pub log_end: Offset,
     /// Epoch of the last append or epoch start.
     pub leader_epoch: LeaderEpoch,
-    /// First record of a transaction without an end that readers may see.
+    /// The first offset of the oldest transaction whose marker is not visible yet.
     pub first_undecided: Option<Offset>,
 }
 
 /// How much a log holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogExtent {
-    /// Bytes in segments, and in memory before that.
+    /// The bytes in segments and in the write buffer.
     pub bytes: u64,
     /// Timestamp of the newest batch, ms; `None` if there is none, or none with a timestamp.
     pub newest: Option<i64>,
 }
 
-/// What a batch says if it ends a transaction.
+/// The transaction marker in a batch, if it is one.
 pub(crate) fn marker_of(batch: &[u8], info: &BatchInfo) -> Option<Marker> {
     Marker::read(batch, info).ok().flatten()
 }

@@ -3,7 +3,24 @@
 //! Owns: reading the manifest, the journal and open segments at start; the verdict on every kind of damage.
 //! Never: runs while a core serves.
 //! Invariants: recovery changes the directory only after it classified everything it read.
-//! Source: reliability.md 2.4 to 2.6.
+//! Source: docs/design/recovery.md#verdicts, docs/design/recovery.md#steps, docs/design/recovery.md#damage.
+//!
+//! Each kind of damage has one name.
+//!
+//! | Word | Meaning |
+//! | --- | --- |
+//! | invalid | The bytes fail a check. The durability marks decide whether they are torn or corrupt. |
+//! | torn | Invalid, and nothing proves that the write completed. Recovery cuts it off. |
+//! | corrupt | Invalid, although a mark or a seal proves that the write completed. |
+//! | unreadable | The device returns an error for the block. |
+//! | truncated | The file is shorter than its writer left it. |
+//! | missing | The manifest names a file that does not exist. |
+//! | orphan | A file exists that the manifest does not name. |
+//! | lost, hole | The results of damage: durable groups are lost, and their offsets form a hole. |
+//!
+//! A table of cases stands above each function that decides them: `judge_end` in `manifest_walk`, `find_sign` in
+//! `lost_records`, `judge_gaps` in `journal_scan`, `pass_damage` in `segment_walk`, `scan_segment` in `log_scan` and
+//! `apply_entry` in `replay`.
 
 pub(crate) mod examine;
 pub(crate) mod failure;

@@ -1,11 +1,9 @@
-//! Memory that is used again: where small batches are kept, where answers are gathered from them, where headers lie until
-//! they are written.
+//! Reusable chunks of memory for small batches, fetch answers and headers.
 //!
-//! Owns: the chunks that small batches are copied to when they arrive and when they leave, and those of drafts.
+//! Owns: the chunks and their reuse.
 //! Never: copies large batches; those keep their own buffer.
-//! Invariants: what was cut from a chunk is never written again while somebody holds it; chunks that nobody holds are
-//! used again, and at most a fixed number of them is remembered.
-//! Source: architecture.md A3.
+//! Invariants: a chunk is reused only when no slice of it is held. The number of remembered chunks is bounded.
+//! Source: ARCHITECTURE.md#invariants (A3).
 
 use std::collections::VecDeque;
 
@@ -19,8 +17,12 @@ const CHUNKS_MAX: usize = 16;
 
 /// Batches below this are copied: a 100 byte batch must not keep a 64 KiB receive buffer alive.
 pub(crate) const COPY_BELOW_BYTES: usize = 16 * 1024;
+const _: () = assert!(
+    COPY_BELOW_BYTES <= CHUNK_BYTES,
+    "a copied batch fits a chunk"
+);
 
-/// Bytes of one chunk of answers: whoever reads one answer slowly keeps this much.
+/// The size of a chunk for answers. One slow consumer pins this much memory.
 const ANSWERS_BYTES: usize = 64 * 1024;
 
 /// Full chunks of answers that are remembered.
@@ -28,8 +30,12 @@ const ANSWERS_MAX: usize = 8;
 
 /// Answers above this get memory of their own: the copy costs more than the allocation, and a chunk would hold few.
 const GATHER_UPTO_BYTES: usize = 16 * 1024;
+const _: () = assert!(
+    GATHER_UPTO_BYTES <= ANSWERS_BYTES,
+    "a joined answer fits a chunk"
+);
 
-/// Bytes of one chunk of drafts: some headers of files, many of groups.
+/// The size of a chunk for headers and manifest groups.
 const DRAFTS_BYTES: usize = 32 * 1024;
 
 /// Full chunks of drafts that are remembered.
@@ -41,7 +47,7 @@ struct Chunks {
     bytes: usize,
     count_max: usize,
     present: BytesMut,
-    /// Full ones, oldest first: it is the likeliest to be held by nobody any more.
+    /// The full chunks, oldest first. The oldest is the most likely to be free.
     full: VecDeque<BytesMut>,
 }
 
@@ -57,6 +63,7 @@ impl Chunks {
 
     /// A chunk with room for `len` more bytes; at most the size of one.
     fn with_room(&mut self, len: usize) -> &mut BytesMut {
+        debug_assert!(self.present.is_empty(), "the previous piece was split off");
         assert!(len <= self.bytes, "a piece fits a chunk");
         if self.present.capacity() - self.present.len() < len {
             self.change();
@@ -70,14 +77,18 @@ impl Chunks {
         let next = free.and_then(|at| self.full.remove(at));
         let next = next.unwrap_or_else(|| BytesMut::with_capacity(bytes));
         let old = std::mem::replace(&mut self.present, next);
-        // A list that is full keeps the oldest: they come back first.
+        // A full list keeps its oldest chunks, because they become free first.
         if self.full.len() < self.count_max {
             self.full.push_back(old);
         }
+        debug_assert!(
+            self.present.capacity() >= bytes,
+            "a reclaimed chunk has its full size"
+        );
     }
 }
 
-/// Where small batches are kept.
+/// The memory for small batches.
 #[derive(Debug)]
 pub(crate) struct Arena {
     chunks: Chunks,
@@ -103,7 +114,7 @@ impl Arena {
     }
 }
 
-/// Where answers are gathered.
+/// The memory for answers that join many small batches.
 #[derive(Debug)]
 pub(crate) struct Gather {
     chunks: Chunks,
@@ -118,7 +129,7 @@ impl Default for Gather {
 }
 
 impl Gather {
-    /// Copies pieces of `len` bytes in all together.
+    /// Joins pieces with a total length of `len`.
     pub(crate) fn copy<'a>(
         &mut self,
         len: usize,
@@ -131,11 +142,12 @@ impl Gather {
         }
         let chunk = self.chunks.with_room(len);
         pieces.for_each(|piece| chunk.extend_from_slice(piece));
+        debug_assert!(chunk.len() == len, "the pieces have the announced length");
         chunk.split().freeze()
     }
 }
 
-/// Where what is written once and read by nobody lies until then: headers, and groups of the manifest.
+/// The memory for headers and manifest groups until they are written.
 #[derive(Debug)]
 pub(crate) struct Drafts {
     chunks: Chunks,
@@ -150,7 +162,7 @@ impl Default for Drafts {
 }
 
 impl Drafts {
-    /// Copies parts together. What is longer than a chunk gets memory of its own.
+    /// Joins the parts. A result longer than a chunk gets its own allocation.
     pub(crate) fn copy(&mut self, parts: &[&[u8]]) -> Bytes {
         let len = parts.iter().map(|part| part.len()).sum();
         if len > DRAFTS_BYTES {

@@ -1,32 +1,31 @@
-//! The list of what one write is made of, whose memory is used again.
+//! The list of buffers that make up one write.
 //!
 //! Owns: [`Pieces`], and the memory of long lists between two writes.
-//! Never: keeps what lists named: a list is empty when it comes home.
-//! Invariants: at most [`LISTS_MAX`] lists with [`PLACES_MAX`] places together wait to be used again; short lists need no
-//! memory at all.
-//! Source: architecture.md A3.
+//! Never: keeps a buffer alive; a list is emptied before it returns to the pool.
+//! Invariants: the pool holds at most [`LISTS_MAX`] lists with [`PLACES_MAX`] slots in total. Short lists do not allocate.
+//! Source: ARCHITECTURE.md#invariants (A3).
 
 use std::cell::RefCell;
 use std::ops::Deref;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use model::invariant;
 use smallvec::SmallVec;
 
-/// Lists that wait at most: so many writes are asked for before the first of them is carried out.
+/// The maximum number of pooled lists. About this many writes are queued before the first one is performed.
 const LISTS_MAX: usize = 64;
 
-/// Places of all lists that wait together; 32 bytes each.
+/// The total capacity of the pooled lists, in slots of 32 bytes.
 const PLACES_MAX: usize = 16 * 1024;
 
-/// Pieces of a list that needs no memory of its own.
+/// The number of pieces that a list stores inline.
 const PLACES_WITHIN: usize = 4;
 
 /// The pieces.
 type List = SmallVec<[Bytes; PLACES_WITHIN]>;
 
-/// Bytes of one write, in order. A few need no memory of their own for the list; the memory of a longer list goes back to
-/// whoever made the write as soon as the list is dropped.
+/// The buffers of one write, in order. A short list is stored inline. A long list returns to its pool when it is dropped.
 #[derive(Debug, Default)]
 pub struct Pieces {
     list: List,
@@ -34,13 +33,13 @@ pub struct Pieces {
 }
 
 impl Pieces {
-    /// None yet.
+    /// Creates an empty list.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// None yet, with places for so many.
+    /// Creates an empty list with room for `count` pieces.
     #[must_use]
     pub fn with_capacity(count: usize) -> Self {
         Self {
@@ -49,7 +48,7 @@ impl Pieces {
         }
     }
 
-    /// Adds the next.
+    /// Appends a piece.
     pub fn push(&mut self, piece: Bytes) {
         self.list.push(piece);
     }
@@ -101,43 +100,47 @@ impl From<Vec<Bytes>> for Pieces {
     }
 }
 
-/// Lists that wait to be used again; nothing is made for them before the first.
+/// A pool of lists. It allocates nothing before the first long list.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Lists {
     home: Option<Home>,
 }
 
 impl Lists {
-    /// An empty list for so many pieces; a long one comes back when it is dropped.
+    /// Returns an empty list for `count` pieces.
     pub(crate) fn list(&mut self, count: usize) -> Pieces {
         if count <= PLACES_WITHIN {
             return Pieces::new();
         }
         let home = self.home.get_or_insert_default();
         Pieces {
-            list: home.take(),
+            list: home.take_list(),
             home: Some(home.clone()),
         }
     }
 }
 
-/// Where lists come back to.
+/// The pool that a dropped list returns to.
 #[derive(Clone, Debug, Default)]
 struct Home {
     kept: Rc<RefCell<Vec<List>>>,
 }
 
 impl Home {
-    fn take(&self) -> List {
+    fn take_list(&self) -> List {
         let kept = self.kept.try_borrow_mut().ok();
         kept.and_then(|mut kept| kept.pop()).unwrap_or_default()
     }
 
     fn keep(&self, mut list: List) {
-        // First: what is dropped with the pieces is not known here.
+        debug_assert!(
+            list.spilled(),
+            "only a list with an allocation is worth pooling"
+        );
+        // Clear before borrowing the pool, because dropping a piece can run arbitrary code.
         list.clear();
         let Ok(mut kept) = self.kept.try_borrow_mut() else {
-            return;
+            invariant!("the pool is borrowed for one operation at a time");
         };
         let places: usize = kept.iter().map(List::capacity).sum();
         if kept.len() < LISTS_MAX && places + list.capacity() <= PLACES_MAX {

@@ -1,9 +1,9 @@
-//! Where blocks lie: small places in offset order, and the blocks themselves in no order.
+//! The cache's index: small sorted entries ("places") point to blocks in unordered slots.
 //!
 //! Owns: the list of every log, and the slots that its places name.
-//! Never: moves a block because another comes or goes; a list may hold tens of thousands of them.
+//! Never: shifts blocks on an insertion or removal, because a log may have tens of thousands.
 //! Invariants: every place names a slot that is taken, every slot that is taken has one place; no list is empty.
-//! Source: performance.md P9.
+//! Source: docs/performance.md#all-numbers (P9).
 
 use std::collections::VecDeque;
 
@@ -13,10 +13,10 @@ use model::offset::Offset;
 use super::Entry;
 use crate::ids::LogId;
 
-/// Places of one log, or slots of all, below which a list keeps its memory.
+/// A list with at most this capacity never shrinks.
 pub(super) const LIST_KEPT: usize = 64;
 
-/// Where the block that starts at an offset is. What moves when another comes or goes before it in the list.
+/// The slot of the block that starts at an offset.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
     base: Offset,
@@ -50,7 +50,7 @@ impl Places {
         self.slots.iter_mut().flatten()
     }
 
-    /// Adds a block; a log without blocks gets the list that `new_list` gives.
+    /// Adds a block. `new_list` supplies the list for a log that has none.
     pub(super) fn insert(&mut self, log: LogId, entry: Entry, new_list: impl FnOnce() -> List) {
         let base = entry.base;
         let slot = match self.free.pop() {
@@ -61,10 +61,15 @@ impl Places {
             }
         };
         if let Some(free) = self.slots.get_mut(slot) {
+            debug_assert!(free.is_none(), "a free slot holds no block");
             *free = Some(entry);
         }
         let list = self.lists.entry(log).or_insert_with(new_list);
         let at = list.partition_point(|before| before.base < base);
+        debug_assert!(
+            list.get(at).is_none_or(|next| next.base != base),
+            "one block starts at each offset"
+        );
         list.insert(at, Place { base, slot });
     }
 
@@ -73,7 +78,7 @@ impl Places {
         self.slots.get(self.slot_upto(log, offset)?)?.as_ref()
     }
 
-    /// As [`Self::last_upto`], to be changed.
+    /// The mutable form of [`Self::last_upto`].
     pub(super) fn last_upto_mut(&mut self, log: LogId, offset: Offset) -> Option<&mut Entry> {
         let slot = self.slot_upto(log, offset)?;
         self.slots.get_mut(slot)?.as_mut()
@@ -81,6 +86,7 @@ impl Places {
 
     fn slot_upto(&self, log: LogId, offset: Offset) -> Option<usize> {
         let list = self.lists.get(&log)?;
+        debug_assert!(!list.is_empty(), "a log without blocks has no list");
         let after = list.partition_point(|place| place.base <= offset);
         Some(list.get(after.checked_sub(1)?)?.slot)
     }
@@ -92,7 +98,7 @@ impl Places {
         Some(list.get(at)?.base)
     }
 
-    /// Takes the block of a log that starts at `base` out, and its list if it was the last.
+    /// Removes the block that starts at `base`. Also returns the log's list if it is now empty.
     pub(super) fn remove(&mut self, log: LogId, base: Offset) -> Option<(Entry, Option<List>)> {
         let list = self.lists.get_mut(&log)?;
         let at = list.partition_point(|place| place.base < base);
@@ -104,6 +110,7 @@ impl Places {
         let is_empty = list.is_empty();
         let list = is_empty.then(|| self.lists.remove(&log)).flatten();
         let entry = self.slots.get_mut(place.slot)?.take()?;
+        debug_assert!(entry.base == base, "a place points to its own block");
         self.free.push(place.slot);
         if is_sparse(self.len(), self.slots.capacity()) {
             self.move_together();
@@ -111,7 +118,7 @@ impl Places {
         Some((entry, list))
     }
 
-    /// Most slots are free: their memory is given back.
+    /// Compacts the slots to free the memory of the unused ones.
     fn move_together(&mut self) {
         let mut slots = Vec::with_capacity(self.slots.capacity() / 4);
         for place in self.lists.values_mut().flatten() {
@@ -119,11 +126,15 @@ impl Places {
             place.slot = slots.len();
             slots.push(entry);
         }
+        assert!(
+            slots.len() == self.len(),
+            "every block has exactly one place"
+        );
         self.slots = slots;
         self.free = Vec::new();
     }
 
-    /// Places that one log has memory for, all slots, and logs.
+    /// The capacity of one log's list, the capacity of the slots, and the number of logs.
     #[cfg(test)]
     pub(super) fn memory(&self, log: LogId) -> (usize, usize, usize) {
         let list = self.lists.get(&log).map_or(0, List::capacity);
@@ -131,7 +142,7 @@ impl Places {
     }
 }
 
-/// Whether a list is so empty that it gives memory back.
+/// Whether a list is empty enough to shrink.
 fn is_sparse(len: usize, capacity: usize) -> bool {
     capacity > LIST_KEPT && len < capacity / 8
 }

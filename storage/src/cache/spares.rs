@@ -1,10 +1,10 @@
-//! Memory of blocks that were forgotten, for the next ones.
+//! Reusing the memory of evicted blocks.
 //!
-//! Owns: what is kept of them, and how much.
-//! Never: gives memory away that somebody holds a part of.
-//! Invariants: at most [`COUNT_MAX`] of each kind are kept, all together within the kind's bound; what is given is empty and
-//! at most about a quarter, lists of batches twice, larger than asked for.
-//! Source: architecture.md A3.
+//! Owns: the pools of buffers, blocks and lists, and their bounds.
+//! Never: reuses a buffer while a slice of it is held.
+//! Invariants: each pool has at most [`COUNT_MAX`] items. A reused item is empty. A buffer exceeds the requested size by at
+//! most a quarter, and a batch list by at most a factor of two.
+//! Source: ARCHITECTURE.md#invariants (A3).
 
 use std::ops::RangeInclusive;
 
@@ -13,17 +13,16 @@ use bytes::BytesMut;
 use super::CachedBlock;
 use super::places::{LIST_KEPT, List};
 
-/// Things of each kind that are kept. While the cache is full about as many blocks go as come; where partitions are many,
-/// of many sizes.
+/// The size of each pool. A full cache evicts about as many blocks as it inserts, but their sizes vary.
 const COUNT_MAX: usize = 16;
 
-/// Bytes of gathered batches that are kept, all together.
+/// The maximum total size of pooled buffers.
 const GATHERED_BYTES_MAX: usize = 2 << 20;
 
-/// Bytes of lists of batches that are kept, all together.
+/// The maximum total size of pooled batch lists.
 const LISTS_BYTES_MAX: usize = 512 << 10;
 
-/// What is left of blocks that were forgotten.
+/// The reusable memory of evicted blocks.
 #[derive(Debug, Default)]
 pub(super) struct Spares {
     gathered: Vec<BytesMut>,
@@ -41,7 +40,7 @@ impl Spares {
         }
     }
 
-    /// An empty block for so many batches.
+    /// Returns an empty block with room for `batches` batches.
     pub(super) fn block(&mut self, batches: usize) -> CachedBlock {
         let sizes = self.blocks.iter().map(|spare| spare.batches.capacity());
         match best_fit(sizes, batches..=2 * batches) {
@@ -58,7 +57,7 @@ impl Spares {
         self.lists.pop().unwrap_or_default()
     }
 
-    /// Keeps what can be used again of a block.
+    /// Pools the reusable parts of a block.
     pub(super) fn keep(&mut self, mut block: CachedBlock) {
         let piece = block.pieces.pop();
         if let (Some(memory), Some(piece)) = (block.gathered.take(), piece)
@@ -75,7 +74,7 @@ impl Spares {
 
     fn keep_gathered(&mut self, memory: usize, mut piece: BytesMut) {
         piece.clear();
-        // What lay before the batches is had back as well.
+        // This also reclaims the space of the header before the batches.
         if piece.try_reclaim(memory) {
             self.gathered.push(piece);
         }
@@ -84,13 +83,14 @@ impl Spares {
 
     /// Keeps an empty list of blocks.
     pub(super) fn keep_list(&mut self, list: List) {
+        debug_assert!(list.is_empty(), "a pooled list points to no block");
         if self.lists.len() < COUNT_MAX && list.capacity() <= LIST_KEPT {
             self.lists.push(list);
         }
     }
 }
 
-/// Forgets the oldest: the newest are likely to have the size that is asked for next. One that is too large by itself goes
+/// Drops the oldest items, because the newest are the most likely to fit the next request. An oversized item is dropped
 /// alone.
 fn trim<T>(kept: &mut Vec<T>, bytes_max: usize, bytes: fn(&T) -> usize) {
     kept.pop_if(|newest| bytes(newest) > bytes_max);
@@ -99,13 +99,13 @@ fn trim<T>(kept: &mut Vec<T>, bytes_max: usize, bytes: fn(&T) -> usize) {
     }
 }
 
-/// Place of the smallest that is large enough and not too large.
+/// The index of the smallest size in the wanted range.
 fn best_fit(sizes: impl Iterator<Item = usize>, wanted: RangeInclusive<usize>) -> Option<usize> {
     let fitting = sizes.enumerate().filter(|(_, size)| wanted.contains(size));
     fitting.min_by_key(|(_, size)| *size).map(|(at, _)| at)
 }
 
-/// Somewhat more than `len`, so that what comes next and is a little longer fits as well.
+/// Rounds `len` up a little, so that a slightly larger request can reuse the memory.
 fn roomy(len: usize) -> usize {
     len.next_multiple_of((len / 16).next_power_of_two())
 }

@@ -31,7 +31,7 @@ fn read(cache: &mut BlockCache, from: u64, bytes_max: usize) -> Option<Vec<usize
         bytes_max,
         at_least_one: true,
     };
-    let found = cache.find(LOG, Offset::new(from))?;
+    let found = cache.find_block(LOG, Offset::new(from))?;
     found.read((Offset::new(from), Offset::new(1_000)), budget, 0, &mut out);
     Some(out.iter().map(Bytes::len).collect())
 }
@@ -149,7 +149,7 @@ fn blocks_are_found_whatever_came_and_went_before() {
         }
         let (log, base) = (LogId(prng.next_u64() % 3), prng.next_u64() % 500 * 10);
         let found = cache
-            .find(log, Offset::new(base + 9))
+            .find_block(log, Offset::new(base + 9))
             .map(|block| block.base());
         let held = model
             .contains_key(&(log, base))

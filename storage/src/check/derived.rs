@@ -2,8 +2,8 @@
 //!
 //! Owns: comparing an index with the segment it describes.
 //! Never: calls a wrong derived file damage: it is rebuilt from the log (I9).
-//! Invariants: none beyond the above.
-//! Source: reliability.md I9.
+//! Invariants: no file is changed.
+//! Source: docs/design/storage.md#invariants (I9).
 
 use crate::disk::{Disk, IoError};
 use crate::format::index_file::{FILE_BYTES_MAX, IndexFile};
@@ -15,8 +15,8 @@ use crate::recovery::finding::{Finding, Findings, Severity};
 use crate::recovery::log_scan::LogScan;
 use crate::recovery::producer_rebuild::load_snapshot;
 
-/// Looks at every derived file of a log whose segments were read whole.
-pub(crate) fn look<D: Disk>(
+/// Checks the derived files of a log whose segments were read completely.
+pub(crate) fn check_files<D: Disk>(
     disk: &D,
     scan: &LogScan,
     findings: &mut Findings,
@@ -24,6 +24,7 @@ pub(crate) fn look<D: Disk>(
     for segment in &scan.segments {
         let place = (segment.base, segment.uid);
         let Some(len) = scan.files.indexes.get(&place) else {
+            // An index file is optional (I9).
             continue;
         };
         let path = index_path(scan.state.tp, segment.base, &segment.uid);
@@ -48,17 +49,22 @@ pub(crate) fn look<D: Disk>(
     Ok(())
 }
 
-/// What is wrong with an index, if anything.
+/// Describes the problem with an index file, if it has one.
 fn index_problem<D: Disk>(
     disk: &D,
     path: &str,
     len: u64,
     segment: &SealedSegment,
 ) -> Result<Option<String>, IoError> {
+    debug_assert!(
+        segment.index.is_some(),
+        "a check reads every segment from its start"
+    );
     let Some(len) = usize::try_from(len)
         .ok()
         .filter(|len| *len as u64 <= FILE_BYTES_MAX)
     else {
+        // The length comes from disk and may be anything (I11).
         return Ok(Some("the file is too large".to_owned()));
     };
     let bytes = match disk.read(path, 0, len) {
@@ -82,7 +88,7 @@ fn index_problem<D: Disk>(
     Ok((!is_right).then(|| "it does not match the segment's groups".to_owned()))
 }
 
-/// Whether an index file says what reading the segment gives.
+/// Whether an index file equals the index built from the segment.
 fn is_same(file: &IndexFile, read: &SparseIndex) -> bool {
     let expected = read.entries();
     file.entries.len() == expected.len()

@@ -2,8 +2,8 @@
 //!
 //! Owns: comparing the partition directories with all manifests together.
 //! Never: calls such a file damage: it is left over from a creation or removal that a stop interrupted.
-//! Invariants: none beyond the above.
-//! Source: reliability.md I6.
+//! Invariants: no file is changed.
+//! Source: docs/design/storage.md#invariants (I6).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,8 +22,8 @@ use crate::recovery::manifest_state::ManifestState;
 
 type Named = BTreeMap<TopicPartition, BTreeSet<(Offset, Uid)>>;
 
-/// Looks at every partition directory and at the quarantine.
-pub(crate) fn look<D: Disk>(
+/// Reports the orphans in the partition directories and the files in quarantine.
+pub(crate) fn check_files<D: Disk>(
     disk: &D,
     states: &BTreeMap<ShardId, ManifestState>,
     findings: &mut Findings,
@@ -33,8 +33,8 @@ pub(crate) fn look<D: Disk>(
         let dir = format!("{PARTITIONS}/{}", topic.name);
         for partition in disk.list(&dir).in_file(&dir)? {
             match parse_partition(&topic.name, &partition.name) {
-                Some(tp) => look_in(disk, tp, named.get(&tp), findings)?,
-                None => note(findings, format!("{dir}/{}", partition.name)),
+                Some(tp) => check_partition(disk, tp, named.get(&tp), findings)?,
+                None => report_orphan(findings, format!("{dir}/{}", partition.name)),
             }
         }
     }
@@ -58,31 +58,31 @@ fn named_segments(states: &BTreeMap<ShardId, ManifestState>) -> Named {
     named
 }
 
-fn look_in<D: Disk>(
+fn check_partition<D: Disk>(
     disk: &D,
     tp: TopicPartition,
     named: Option<&BTreeSet<(Offset, Uid)>>,
     findings: &mut Findings,
 ) -> Result<(), RecoverError> {
     let Some(named) = named else {
-        note(findings, partition_dir(tp));
+        report_orphan(findings, partition_dir(tp));
         return Ok(());
     };
     let files = LogFiles::list(disk, tp)?;
     for (base, uid) in files.segments.keys().filter(|place| !named.contains(place)) {
-        note(findings, segment_path(tp, *base, uid));
+        report_orphan(findings, segment_path(tp, *base, uid));
     }
     for (base, uid) in files.indexes.keys().filter(|place| !named.contains(place)) {
-        note(findings, index_path(tp, *base, uid));
+        report_orphan(findings, index_path(tp, *base, uid));
     }
     files
         .foreign
         .iter()
-        .for_each(|name| note(findings, files.path(name)));
+        .for_each(|name| report_orphan(findings, files.path(name)));
     Ok(())
 }
 
-fn note(findings: &mut Findings, path: String) {
+fn report_orphan(findings: &mut Findings, path: String) {
     findings.push(Finding::new(
         Severity::Note,
         path,

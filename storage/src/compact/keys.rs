@@ -1,9 +1,9 @@
-//! The newest offset of every key that came since the last compaction.
+//! The newest offset of every key written since the last compaction.
 //!
 //! Owns: [`Keys`].
-//! Never: keeps a key: two hashes stand for it, whose seeds nobody outside knows.
-//! Invariants: bounded; what does not fit is left for the next time.
-//! Source: kafka.md 3.6.
+//! Never: stores a key. Two hashes with secret seeds stand for it.
+//! Invariants: the map is bounded. Keys that do not fit wait for the next job.
+//! Source: docs/design/kafka.md#compaction.
 
 use std::hash::{DefaultHasher, Hasher};
 
@@ -25,7 +25,7 @@ pub(super) struct Keys {
 }
 
 impl Keys {
-    /// Reads what was never compacted. With the keys comes the offset up to which all are known.
+    /// Reads the uncompacted records. Returns their keys and the offset up to which the map is complete.
     pub(super) fn collect<D: Disk>(disk: &D, job: &Job) -> Result<(Self, Offset), IoError> {
         let mut prng = Prng::new(!job.seed);
         let mut keys = Self {
@@ -43,13 +43,17 @@ impl Keys {
         Ok((keys, end))
     }
 
-    /// Notes every key that came since the last compaction; the offset at which there was no more room, if that happened.
+    /// Adds the keys of one segment. Returns the offset at which the map became full, if it did.
     fn note_source<D: Disk>(
         &mut self,
         disk: &D,
         job: &Job,
         source: &Source,
     ) -> Result<Option<Offset>, IoError> {
+        debug_assert!(
+            source.clean_upto.is_none_or(|upto| upto < source.upto),
+            "a fully compacted segment has no new keys"
+        );
         let clean_upto = source.clean_upto.unwrap_or(source.base);
         let counts = |info: &BatchInfo| {
             info.base_offset >= clean_upto && !info.is_control && !is_aborted(job, info)
@@ -61,15 +65,17 @@ impl Keys {
                 if !self.has_room(&info) {
                     return Ok(Some(info.base_offset));
                 }
-                self.note((&info, batch), &mut scratch);
+                self.add_keys((&info, batch), &mut scratch);
             }
         }
         Ok(None)
     }
 
-    fn note(&mut self, (info, batch): (&BatchInfo, &[u8]), scratch: &mut Vec<u8>) {
-        // A batch that nobody can read stays as it is, and replaces nothing.
+    fn add_keys(&mut self, (info, batch): (&BatchInfo, &[u8]), scratch: &mut Vec<u8>) {
+        debug_assert!(self.has_room(info), "the key map stays bounded");
+        debug_assert!(!info.is_control, "a transaction marker has no user key");
         let Ok(records) = Records::open(batch, info, scratch) else {
+            // A batch that cannot be decoded stays unchanged and replaces nothing.
             return;
         };
         for record in records.map_while(Result::ok) {

@@ -2,9 +2,9 @@
 //!
 //! Owns: [`Output`], the file of one new segment.
 //! Never: holds more of it in memory than a few MiB.
-//! Invariants: offsets are dense: an empty batch stands for what was removed; the header comes last, so that a file without one was never
-//! finished.
-//! Source: reliability.md 2.2, 2.8.
+//! Invariants: offsets are dense, because an empty batch stands for removed ones. The header is written last, so a file
+//! without one is unfinished.
+//! Source: docs/design/storage.md#layout, docs/design/storage.md#retention.
 
 use model::batch::{BatchBuilder, BatchInfo, stamp_offset_epoch};
 use model::ids::TopicPartition;
@@ -14,7 +14,7 @@ use model::wire::Writer;
 
 use super::Source;
 use crate::disk::{IoError, Workshop};
-use crate::format::compacted::{Seen, encode_header};
+use crate::format::compacted::{SEEN_MAX, Seen, encode_header};
 use crate::format::layout::segment_path;
 use crate::format::segment::{FIRST_GROUP_POSITION, GroupHeader, SegmentHeader};
 use crate::format::{Uid, chain};
@@ -24,12 +24,16 @@ use crate::log::index::{IndexedGroup, SparseIndex};
 
 /// Bytes of batches in one group, unless a single batch is larger.
 const GROUP_BYTES: usize = 128 << 10;
-/// Bytes written at once: each piece is made durable, so that the device has little to do at a time.
+/// The size of one write. Each write is flushed, so the device never has a large backlog.
 const WRITE_BYTES: usize = 1 << 20;
-/// Offsets that one empty batch stands for at most.
+/// The maximum number of offsets that one empty batch stands for.
 const RUN_MAX: u64 = 1 << 30;
+const _: () = assert!(
+    RUN_MAX <= i32::MAX as u64,
+    "a run fits the offset delta of a batch"
+);
 
-/// Where a new segment begins.
+/// The start of a new segment.
 pub(super) struct Origin {
     pub(super) log: LogId,
     pub(super) tp: TopicPartition,
@@ -40,7 +44,7 @@ pub(super) struct Origin {
     pub(super) seen: Vec<Seen>,
 }
 
-/// Offsets whose records are gone.
+/// A range of offsets whose records were removed.
 struct Run {
     from: Offset,
     upto: Offset,
@@ -54,7 +58,7 @@ pub(super) struct Output {
     path: String,
     /// Bytes in the file.
     written: u64,
-    /// Bytes that come next.
+    /// The bytes that are not written yet.
     buffer: Vec<u8>,
     run: Option<Run>,
     /// The group that is being filled, and its batches.
@@ -68,7 +72,7 @@ pub(super) struct Output {
 }
 
 impl Output {
-    /// An empty one.
+    /// Starts an empty segment.
     pub(super) fn new(origin: Origin, uid: Uid) -> Self {
         Self {
             path: segment_path(origin.tp, origin.base, &uid),
@@ -125,6 +129,7 @@ impl Output {
 
     fn end_run(&mut self) -> Result<(), IoError> {
         let Some(run) = self.run.take() else {
+            // No batch was removed since the last one that stayed.
             return Ok(());
         };
         let last = run.upto.get() - run.from.get() - 1;
@@ -135,6 +140,10 @@ impl Output {
     }
 
     fn add(&mut self, batch: &[u8]) -> Result<(), IoError> {
+        assert!(
+            self.run.is_none(),
+            "the empty batch for removed offsets comes first"
+        );
         let info = BatchInfo::parse_header(batch)?;
         if !self.payload.is_empty() && self.payload.len() + batch.len() > GROUP_BYTES {
             self.end_group();
@@ -170,10 +179,19 @@ impl Output {
     }
 
     fn end_group(&mut self) {
+        assert!(
+            self.group.is_some() != self.payload.is_empty(),
+            "a payload and its header exist together"
+        );
         let Some(mut group) = self.group.take() else {
+            // No batch was added since the last group.
             return;
         };
         let position = self.written + self.buffer.len() as u64;
+        assert!(
+            position.is_multiple_of(BLOCK_BYTES as u64),
+            "a group starts on a block"
+        );
         group.block = position / BLOCK_BYTES as u64;
         let crc = crc32c::crc32c(&self.payload);
         let mut header = Writer::default();
@@ -193,7 +211,7 @@ impl Output {
         self.groups += 1;
     }
 
-    /// Gives memory back once there is much.
+    /// Writes the buffer once it is large.
     pub(super) fn write_if_large<W: Workshop>(&mut self, disk: &mut W) -> Result<(), IoError> {
         match self.buffer.len() >= WRITE_BYTES {
             true => self.write(disk),
@@ -202,6 +220,10 @@ impl Output {
     }
 
     fn write<W: Workshop>(&mut self, disk: &mut W) -> Result<(), IoError> {
+        assert!(
+            self.buffer.len().is_multiple_of(BLOCK_BYTES),
+            "direct I/O writes whole blocks"
+        );
         disk.append(&self.path, &self.buffer)?;
         self.written += self.buffer.len() as u64;
         self.buffer.clear();
@@ -218,6 +240,10 @@ impl Output {
         self.end_run()?;
         self.end_group();
         self.write(disk)?;
+        assert!(
+            self.written == self.index.end(),
+            "the header is written after the last group"
+        );
         let header = SegmentHeader {
             uid: self.uid,
             tp: self.origin.tp,
@@ -226,6 +252,10 @@ impl Output {
             log: self.origin.log,
             flags: 0,
         };
+        assert!(
+            self.origin.seen.len() <= SEEN_MAX,
+            "the header drops no tombstone time"
+        );
         let block = encode_header(&header, last.upto, &self.origin.seen);
         disk.write(&self.path, 0, &[block.as_slice(), &block].concat())?;
         disk.finish(&self.path)?;
@@ -239,7 +269,7 @@ impl Output {
             epoch: self.first_epoch,
             valid_end: self.written,
             zeroed_upto: self.written,
-            // What follows goes on with the history as it was.
+            // The next segment continues the original chain hash.
             chain_after: last.chain_after,
             max_timestamp: self.max_timestamp,
             groups: self.groups,

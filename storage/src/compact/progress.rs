@@ -1,9 +1,9 @@
-//! What a core and its running compaction tell each other.
+//! The counters that a core shares with its running compaction.
 //!
 //! Owns: [`Progress`]: the progress of the compaction, and its rate limit.
-//! Never: waits; the disk of the shell keeps the rate.
+//! Never: waits; the shell's disk enforces the rate.
 //! Invariants: each number has one writer at a time.
-//! Source: kafka.md 3.6, ADR-0019.
+//! Source: docs/design/kafka.md#compaction, ADR-0019.
 
 use std::num::NonZeroU64;
 use std::sync::Arc;

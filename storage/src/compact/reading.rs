@@ -1,13 +1,14 @@
 //! Reading an old segment in pieces of whole groups.
 //!
 //! Owns: [`Reading`], [`Piece`].
-//! Never: goes on behind something damaged.
+//! Never: continues after a corrupt group.
 //! Invariants: every group was verified against its place and its checksum.
-//! Source: reliability.md 2.2.
+//! Source: docs/design/storage.md#layout.
 
 use std::ops::Range;
 
 use model::batch::BatchInfo;
+use model::limits::BLOCK_BYTES;
 
 use super::{Job, Progress, Source, damaged};
 use crate::disk::{Disk, IoError};
@@ -17,7 +18,7 @@ use crate::format::segment::{FIRST_GROUP_POSITION, GROUP_HEADER_BYTES, GroupHead
 /// Bytes read at once, unless a group is longer.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// Where in a segment one is.
+/// A cursor in a segment.
 pub(super) struct Reading<'s> {
     source: &'s Source,
     progress: &'s Progress,
@@ -43,7 +44,7 @@ impl Piece {
 }
 
 impl<'s> Reading<'s> {
-    /// From its first group on.
+    /// Starts at the first group.
     pub(super) fn new(job: &'s Job, source: &'s Source) -> Self {
         Self {
             source,
@@ -55,6 +56,10 @@ impl<'s> Reading<'s> {
 
     /// The next groups; `None` at the end.
     pub(super) fn next<D: Disk>(&mut self, disk: &D) -> Result<Option<Piece>, IoError> {
+        assert!(
+            self.position.is_multiple_of(BLOCK_BYTES as u64),
+            "a piece starts at a group"
+        );
         let left = self.source.valid_end.saturating_sub(self.position);
         let left = usize::try_from(left).unwrap_or(usize::MAX);
         if left == 0 {
@@ -67,7 +72,7 @@ impl<'s> Reading<'s> {
         }
         let (mut at, mut batches) = (0, Vec::new());
         while let Some(rest) = bytes.get(at..).filter(|rest| !rest.is_empty()) {
-            // What is cut off here comes whole with the next piece.
+            // A group that ends beyond this piece is read again with the next one.
             let is_whole = GroupHeader::peek(rest).is_ok_and(|(_, len)| len <= rest.len());
             if !is_whole && at > 0 {
                 break;
@@ -81,6 +86,10 @@ impl<'s> Reading<'s> {
             return Err(damaged());
         }
         self.position += at as u64;
+        assert!(
+            self.position <= self.source.valid_end,
+            "compaction reads nothing after the seal (I12)"
+        );
         let remaining = self.progress.remaining().saturating_sub(at as u64);
         self.progress.set_remaining(remaining);
         Ok(Some(Piece {
@@ -100,5 +109,6 @@ fn split(payload: &[u8], start: usize) -> Result<Vec<(BatchInfo, Range<usize>)>,
         found.push((info, at..at + info.len()));
         at += info.len();
     }
+    debug_assert!(at == start + payload.len(), "the batches fill the payload");
     Ok(found)
 }

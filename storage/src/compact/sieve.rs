@@ -2,9 +2,9 @@
 //!
 //! Owns: the verdict on each batch; when tombstones were first seen.
 //! Never: writes; changes a record.
-//! Invariants: the newest record of a key stays, unless it is a tombstone that was seen long enough ago; the newest batch of a producer
-//! leaves at least its header.
-//! Source: kafka.md 3.6; KIP-534.
+//! Invariants: the newest record of a key stays, unless it is an expired tombstone. The newest batch of a producer keeps at
+//! least its header.
+//! Source: docs/design/kafka.md#compaction; KIP-534.
 
 use bytes::BytesMut;
 use model::batch::{BatchInfo, Record, Retained, clear_transaction, hollow, retain};
@@ -17,13 +17,13 @@ use crate::disk::{Disk, IoError};
 use crate::format::compacted::{SEEN_MAX, Seen, decode_extra};
 use crate::format::layout::segment_path;
 
-/// What becomes of a batch.
+/// The verdict on a batch.
 pub(super) enum Fate {
-    /// It stays as it is.
+    /// The batch stays unchanged.
     Same,
-    /// This takes its place.
+    /// These bytes replace the batch.
     Changed(BytesMut),
-    /// It goes.
+    /// The batch is removed.
     Gone,
 }
 
@@ -33,9 +33,9 @@ pub(super) struct Sieve<'j> {
     keys: Keys,
     /// All keys below it are known.
     upto: Offset,
-    /// End of the last segment that is written anew.
+    /// The end of the last segment that is rewritten.
     end: Offset,
-    /// When earlier compactions saw records first.
+    /// The times at which earlier compactions first saw each range of offsets.
     seen: Vec<Seen>,
     scratch: Vec<u8>,
 }
@@ -50,6 +50,7 @@ impl<'j> Sieve<'j> {
         let mut seen: Vec<Seen> = Vec::new();
         for source in &job.sources {
             let Some(clean_upto) = source.clean_upto else {
+                // The compacted segments come first, and only they have tombstone times.
                 break;
             };
             let path = segment_path(job.tp, source.base, &source.uid);
@@ -73,13 +74,13 @@ impl<'j> Sieve<'j> {
         })
     }
 
-    /// How many segments are written anew.
+    /// The number of segments that are rewritten.
     pub(super) fn sources(&self) -> usize {
         let anew = self.job.sources.iter();
         anew.filter(|source| source.base < self.upto).count()
     }
 
-    /// When which records were first seen, this compaction included.
+    /// The first-seen times for the new segments, including this compaction.
     pub(super) fn seen_now(&self) -> Vec<Seen> {
         let mut seen = self.seen.clone();
         if seen.last().is_none_or(|last| last.upto < self.upto) {
@@ -91,12 +92,16 @@ impl<'j> Sieve<'j> {
         let over = seen.partition_point(|one| self.is_past(one));
         seen.drain(..over.saturating_sub(1));
         while seen.len() > SEEN_MAX {
-            // With the later time of two a tombstone stays longer: the nearer they are, the less.
+            // Merging two entries keeps some tombstones longer. The closest pair adds the least delay.
             let pairs = seen.iter().zip(seen.iter().skip(1));
             let gaps = pairs.map(|(one, next)| next.at_ms.saturating_sub(one.at_ms));
             let nearest = gaps.enumerate().min_by_key(|(_, gap)| *gap);
             seen.remove(nearest.map_or(0, |(at, _)| at));
         }
+        debug_assert!(
+            seen.is_sorted_by(|a, b| a.upto < b.upto),
+            "tombstone times are sorted for a binary search"
+        );
         seen
     }
 
@@ -105,8 +110,8 @@ impl<'j> Sieve<'j> {
         u64::try_from(age).is_ok_and(|age| age >= self.job.tombstones_ms)
     }
 
-    /// What becomes of a batch.
-    pub(super) fn judge(&mut self, info: &BatchInfo, batch: &[u8]) -> Result<Fate, IoError> {
+    /// The verdict on a batch.
+    pub(super) fn judge_batch(&mut self, info: &BatchInfo, batch: &[u8]) -> Result<Fate, IoError> {
         if info.base_offset >= self.upto || self.is_fence(info) {
             return Ok(Fate::Same);
         }
@@ -127,7 +132,7 @@ impl<'j> Sieve<'j> {
         self.scratch = scratch;
         let changed = match retained {
             Ok(Retained::All) if !info.is_transactional => return Ok(Fate::Same),
-            // Its checksum holds, so it is what a client sent, and nobody can say what is in it.
+            // A batch with a valid checksum and undecodable records came from the client that way, so it stays.
             Ok(Retained::All) | Err(_) => BytesMut::from(batch),
             Ok(Retained::Some(batch)) => batch,
             Ok(Retained::None) => return Ok(self.leave_sequence(info, batch)),
@@ -135,8 +140,12 @@ impl<'j> Sieve<'j> {
         Ok(Fate::Changed(committed(changed, info)))
     }
 
-    /// The last batch of the range stays, so that readers reach the end; but no key has two records in what counts as clean.
+    /// The last batch of the range stays, so that readers reach the end. Its superseded records are still removed.
     fn judge_last(&mut self, info: &BatchInfo, batch: &[u8]) -> Fate {
+        debug_assert!(
+            info.end_offset() == self.end,
+            "only the last batch must stay"
+        );
         if info.is_control || info.is_empty() || is_aborted(self.job, info) {
             return Fate::Same;
         }
@@ -153,28 +162,40 @@ impl<'j> Sieve<'j> {
         }
     }
 
-    /// Whether it is the marker that keeps earlier generations of its producer out: no batch of the newest one does.
+    /// Whether the batch is the only marker that fences its producer's older epochs.
     fn is_fence(&self, info: &BatchInfo) -> bool {
         let producer = info.producer.filter(|_| info.is_control);
         producer.is_some_and(|one| self.job.fenced.get(&one.id) == Some(&one.epoch))
     }
 
     fn stays(&self, info: &BatchInfo, record: &Record<'_>) -> bool {
+        debug_assert!(
+            info.base_offset < self.upto,
+            "records are removed only where all keys are known"
+        );
         let offset = record.offset(info);
-        // Kafka removes what has no key, too: it was written before the topic was compacted.
         let Some(key) = record.key else {
+            // Kafka also removes records without a key. They were written before the topic became compacted.
             return false;
         };
         !self.keys.has_newer(key, offset) && (record.value.is_some() || !self.is_over(offset))
     }
 
-    /// Whether a tombstone there was seen so long ago that every reader had time to see it.
+    /// Whether a tombstone at this offset has outlived `delete.retention.ms`.
     fn is_over(&self, offset: Offset) -> bool {
         let at = self.seen.partition_point(|seen| seen.upto <= offset);
         self.seen.get(at).is_some_and(|seen| self.is_past(seen))
     }
 
     fn leave_sequence(&self, info: &BatchInfo, batch: &[u8]) -> Fate {
+        debug_assert!(
+            !self.is_fence(info),
+            "a marker that fences old epochs is never removed"
+        );
+        debug_assert!(
+            info.end_offset() != self.end,
+            "the last batch is never removed"
+        );
         match self.is_newest_of_producer(info) {
             true => Fate::Changed(committed(hollow(batch), info)),
             false => Fate::Gone,
@@ -189,7 +210,7 @@ impl<'j> Sieve<'j> {
     }
 }
 
-/// A batch whose transaction is over: its marker goes, so it must not look as if it waited for one.
+/// Clears the transactional flag. The marker is removed, so the batch must not appear to wait for one.
 fn committed(mut batch: BytesMut, info: &BatchInfo) -> BytesMut {
     if info.is_transactional {
         clear_transaction(&mut batch);
@@ -200,10 +221,11 @@ fn committed(mut batch: BytesMut, info: &BatchInfo) -> BytesMut {
 /// Whether a batch belongs to a transaction that was aborted.
 pub(super) fn is_aborted(job: &Job, info: &BatchInfo) -> bool {
     let Some(producer) = info.producer.filter(|_| info.is_transactional) else {
+        // The batch is not part of a transaction.
         return false;
     };
     let at = info.base_offset;
-    // In the order of their markers.
+    // The aborted transactions are sorted by marker offset.
     let from = job.aborted.partition_point(|aborted| aborted.marker < at);
     let mut later = job.aborted.iter().skip(from);
     later.any(|aborted| aborted.producer == producer.id && aborted.first <= at)

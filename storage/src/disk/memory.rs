@@ -1,10 +1,10 @@
-//! A data directory in memory, for tests, simulation and tools that look at copies.
+//! A data directory in memory, for tests, the simulator and tools that inspect copies.
 //!
 //! Owns: [`MemoryDisk`], files as byte vectors, and ways to damage them.
 //! Never: touches a real device.
 //! Invariants: behaves as a device that loses nothing: every change is durable at once; a path names
 //! either a file or a directory, never both.
-//! Source: architecture.md A3, reliability.md 3.2.
+//! Source: ARCHITECTURE.md#invariants (A3), docs/design/testing.md#simulation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,12 +16,16 @@ use crate::disk::{IoError, Workshop};
 
 /// The unit that a device writes whole or not at all.
 pub(crate) const SECTOR_BYTES: usize = 512;
+const _: () = assert!(
+    BLOCK_BYTES.is_multiple_of(SECTOR_BYTES),
+    "a block tears at sector borders"
+);
 
-/// errno of a call that makes no sense for the present files (`EINVAL`).
+/// The errno for a write outside a file (`EINVAL`).
 const EINVAL: i32 = 22;
 /// errno of a sector that cannot be read (`EIO`).
 const EIO: i32 = 5;
-/// errno of creating what exists (`EEXIST`).
+/// The errno for creating a file that exists (`EEXIST`).
 const EEXIST: i32 = 17;
 
 /// A data directory as a map from path to contents.
@@ -65,17 +69,16 @@ impl MemoryDisk {
     /// Creates a file of `len` bytes that begins with `head`; the rest is zero.
     ///
     /// # Errors
-    /// It exists, or `head` is longer than the file.
+    /// The file exists, or `head` is longer than the file.
     pub fn lay_out(&mut self, path: &str, len: u64, head: &[u8]) -> Result<(), IoError> {
         self.create(path, len)?;
         self.write(path, 0, head)
     }
 
-    /// Leaves what a loss of power may leave of [`Self::lay_out`]: a file of any length up to `len`, often none or all of
-    /// it, with any sectors of `head`.
+    /// Simulates a power loss during [`Self::lay_out`]. The file gets any length up to `len` and any sectors of `head`.
     ///
     /// # Errors
-    /// As [`Self::lay_out`].
+    /// See [`Self::lay_out`].
     pub fn lay_out_in_part(
         &mut self,
         path: &str,
@@ -100,27 +103,32 @@ impl MemoryDisk {
         Ok(())
     }
 
-    /// Flips one bit of the byte at `position`; true if there is such a byte.
+    /// Flips one bit of the byte at `position`. Returns true if there is such a byte.
     pub fn flip(&mut self, path: &str, position: u64) -> bool {
         let at = usize::try_from(position).ok();
         let byte = at.and_then(|at| self.files.get_mut(path)?.get_mut(at));
-        let Some(byte) = byte else { return false };
+        let Some(byte) = byte else {
+            // Random damage may miss the file.
+            return false;
+        };
         *byte ^= 0x10;
         true
     }
 
-    /// Zeroes `len` bytes at `position`; true if the file has them all.
+    /// Zeroes `len` bytes at `position`. Returns true if the file has them all.
     pub fn zero(&mut self, path: &str, position: u64, len: u64) -> bool {
         let Some(part) = self.part_mut(path, position, len) else {
+            // Random damage may miss the file.
             return false;
         };
         part.fill(0);
         true
     }
 
-    /// Cuts the file to `len` bytes; true if it was longer.
+    /// Cuts the file to `len` bytes. Returns true if it was longer.
     pub fn truncate(&mut self, path: &str, len: u64) -> bool {
         let Some(bytes) = self.files.get_mut(path) else {
+            // Earlier damage may have removed the file.
             return false;
         };
         let is_longer = bytes.len() as u64 > len;
@@ -199,6 +207,7 @@ impl Disk for MemoryDisk {
         let mut entries: BTreeMap<&str, DirEntry> = BTreeMap::new();
         for (path, bytes) in self.files.range(prefix.clone()..) {
             let Some(rest) = path.strip_prefix(prefix.as_str()) else {
+                // Paths are sorted, so the directory ends here.
                 break;
             };
             let (name, is_dir) = match rest.split_once('/') {

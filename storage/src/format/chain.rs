@@ -3,7 +3,7 @@
 //! Owns: how one batch changes the hash.
 //! Never: protects against an adversary; it finds lost and misplaced writes and compares histories.
 //! Invariants: equal histories give equal hashes on every machine; the empty log has hash 0.
-//! Source: reliability.md 2.2 (`chain_before`, `chain_after`).
+//! Source: docs/design/storage.md#layout (`chain_before`, `chain_after`).
 
 use model::batch::BatchInfo;
 use model::offset::{LeaderEpoch, Offset};
@@ -17,7 +17,7 @@ pub fn extend(before: u64, base: Offset, epoch: LeaderEpoch, info: &BatchInfo) -
     mix(mixed ^ u64::from(epoch.get()))
 }
 
-/// As [`extend`] for a batch whose header carries its assigned offset and epoch.
+/// Like [`extend`] for a batch whose header carries its assigned offset and epoch.
 #[must_use]
 pub fn extend_stamped(before: u64, info: &BatchInfo) -> u64 {
     extend(

@@ -1,9 +1,10 @@
 //! Fields under one checksum.
 //!
-//! Owns: sealing and unsealing of a structure of fixed length; its magic and version.
+//! Owns: the checksum, magic number and version of a fixed-length structure.
 //! Never: panics on input.
-//! Invariants: a structure is named by its magic and version before its checksum is judged.
-//! Source: reliability.md I11.
+//! Invariants: the magic number and version are checked before the checksum, so foreign and newer files get their own
+//! errors.
+//! Source: docs/design/storage.md#invariants (I11).
 
 use model::wire::{Reader, Writer};
 
@@ -16,14 +17,14 @@ pub fn with_checksum(mut writer: Writer, len: usize) -> Vec<u8> {
     writer.into_vec()
 }
 
-/// As [`seal`], in a writer that is used again.
+/// Like [`with_checksum`], but in a reusable writer.
 pub fn add_checksum(writer: &mut Writer, len: usize) {
     writer.pad_to(len - 4);
     let crc = crc32c::crc32c(writer.as_slice());
     writer.u32(crc);
 }
 
-/// Splits a sealed structure of `len` bytes off the front of `bytes` and checks its CRC; gives the fields.
+/// Verifies the CRC of the first `len` bytes and returns a reader over their fields.
 ///
 /// # Errors
 /// `Truncated` or `BadChecksum`.

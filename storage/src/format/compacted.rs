@@ -1,9 +1,9 @@
-//! What the header of a compacted segment has besides: where the segment ends, and when its tombstones were first seen.
+//! The extra header fields of a compacted segment: its end, and when its tombstones were first seen.
 //!
 //! Owns: [`Extra`] and its place in the header block, which is reserved in other segments.
-//! Never: decides when a tombstone goes.
+//! Never: decides when a tombstone expires.
 //! Invariants: entries rise in offsets; there are [`SEEN_MAX`] at most.
-//! Source: reliability.md 2.8; KIP-534.
+//! Source: docs/design/storage.md#retention; KIP-534.
 
 use model::limits::BLOCK_BYTES;
 use model::offset::Offset;
@@ -13,23 +13,27 @@ use super::FormatError;
 use super::checksum::{add_checksum, verify_checksum};
 use super::segment::SegmentHeader;
 
-/// Entries of one segment at most.
+/// The maximum number of entries in one segment.
 pub const SEEN_MAX: usize = 64;
 
-/// Where they begin in the header block.
+/// The position of the extra fields in the header block.
 const AT: usize = 160;
+const _: () = assert!(
+    AT + 16 + 16 * SEEN_MAX + 4 <= BLOCK_BYTES,
+    "all entries fit the header block"
+);
 const WHAT: &str = "segment header";
 
-/// Records below an offset, and not below that of the entry before, were first seen by the compaction of that time.
+/// The time at which compaction first saw a range of records. The range starts where the previous entry ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// First offset that is not meant.
+    /// The end of the range, exclusive.
     pub upto: Offset,
     /// Wall clock, ms.
     pub at_ms: i64,
 }
 
-/// What only a compacted segment has in its header.
+/// The header fields that only a compacted segment has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Extra {
     /// First offset after the segment; zero in others.
@@ -54,10 +58,10 @@ pub fn encode_header(header: &SegmentHeader, upto: Offset, seen: &[Seen]) -> Vec
     writer.into_vec()
 }
 
-/// Reads it from whichever of two copies of the header is good.
+/// Decodes the extra fields from the first valid copy of the header.
 ///
 /// # Errors
-/// Neither is, or there are too many entries.
+/// Neither copy is valid, or there are too many entries.
 pub fn decode_extra(blocks: &[u8]) -> Result<Extra, FormatError> {
     decode(blocks).or_else(|first| decode(blocks.get(BLOCK_BYTES..).ok_or(first)?))
 }

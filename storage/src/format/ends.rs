@@ -1,9 +1,9 @@
-//! Where logs ended before a journal group: the entry that says so, and its payload.
+//! The Ends entry of a journal group, which repeats the log end offsets of the groups before it.
 //!
-//! Owns: [`Ends`], both ways.
+//! Owns: encoding and decoding [`Ends`].
 //! Never: knows which groups are lost.
 //! Invariants: at most one in a group, as its first entry; log ids rise; every pair is 16 bytes.
-//! Source: reliability.md 2.4, 2.6.
+//! Source: docs/design/recovery.md#verdicts, docs/design/recovery.md#damage.
 
 use model::offset::Offset;
 
@@ -19,12 +19,12 @@ pub(crate) const KIND: u8 = 3;
 /// Bytes of one log in the payload.
 pub const END_BYTES: usize = 16;
 
-/// Where the logs ended that groups before this one appended to.
+/// The end offsets of the logs that recent groups appended to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ends {
-    /// Sequence of the first group that it speaks of; the last is the one before its own.
+    /// The first group covered. The last one covered directly precedes the entry's own group.
     pub covers_from: u64,
-    /// Every log with an append in those groups, and the offset after its newest; ids rise.
+    /// Each log with an append in those groups and its end offset, sorted by id.
     pub logs: Vec<(LogId, Offset)>,
 }
 
@@ -35,16 +35,20 @@ impl Ends {
         self.logs.len() * END_BYTES
     }
 
-    /// Writes the fields of the entry behind its length, and into the empty `payload` the payload.
+    /// Writes the fields after the entry's length to `row`, and the pairs to the empty `payload`.
     pub(super) fn encode(&self, row: &mut Writer, payload: &mut Writer) {
         for (log, end) in &self.logs {
             payload.u64(log.0).u64(end.get());
         }
+        debug_assert!(
+            payload.len() == self.payload_len(),
+            "the payload has the announced length"
+        );
         let crc = crc32c::crc32c(payload.as_slice());
         row.u64(self.covers_from).u32(crc);
     }
 
-    /// Reads the fields of the entry behind its length, and the payload.
+    /// Reads the fields of the entry after its length, and the payload.
     ///
     /// # Errors
     /// `Truncated`, `BadChecksum` or `Inconsistent`.

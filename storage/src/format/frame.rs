@@ -1,10 +1,10 @@
 //! The group header that journal and manifest share.
 //!
-//! Owns: 128 bytes that place a group in its lineage and carry the durability witness.
-//! Never: knows what the body holds.
+//! Owns: the 128 bytes that place a group in its lineage and carry the durability mark.
+//! Never: interprets the body.
 //! Invariants: a group starts on a block; body and padding lie inside its blocks; padding is zero; the
 //! sequence of a lineage starts at 1 and rises by one; `durable_through < seq`.
-//! Source: reliability.md 2.2, 2.4.
+//! Source: docs/design/storage.md#layout, docs/design/recovery.md#verdicts.
 
 use bytes::Bytes;
 use model::limits::BLOCK_BYTES;
@@ -17,8 +17,12 @@ use model::wire::{Reader, Writer};
 /// Bytes of the header.
 pub const FRAME_BYTES: usize = 128;
 
-/// Bytes of one group at most: a journal group holds one round of a core.
+/// The maximum size of a group. A journal group holds one round of a core.
 pub const GROUP_BYTES_MAX: usize = 256 * 1024 * 1024;
+const _: () = assert!(
+    GROUP_BYTES_MAX <= u32::MAX as usize,
+    "the length of a group fits its field"
+);
 
 /// Which lineage a group belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,18 +49,18 @@ impl FrameKind {
     }
 }
 
-/// How far a group knew the other lineage of its core to be durable, so that one which is put back to an earlier
-/// state is recognised.
+/// A mark that the journal keeps about the manifest, or the manifest about the journal. It reveals that the other file was
+/// rolled back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CrossMark {
-    /// In a journal group the generation of the manifest, in a manifest group [`lineage_tag`] of the journal; 0 if
-    /// nothing is said.
+    /// The manifest generation in a journal group, or the journal's [`lineage_tag`] in a manifest group. Zero means no
+    /// mark.
     pub of: u64,
     /// Its highest durable sequence.
     pub through: u64,
 }
 
-/// The first bytes of a lineage, to name it by.
+/// A short name for a lineage: the first bytes of its uid.
 #[must_use]
 pub fn lineage_tag(lineage: &Uid) -> u64 {
     let bytes = lineage.first_chunk::<8>();
@@ -72,7 +76,7 @@ pub struct Frame {
     pub seq: u64,
     /// Block of the file at which the group starts.
     pub block: u64,
-    /// Highest sequence that was durable when this group was built (the witness); 0 if none.
+    /// The durability mark: the highest sequence that was durable when this group was built, or 0.
     pub durable_through: u64,
     /// Hash of the group before in the lineage; 0 for the first.
     pub prev_hash: u64,
@@ -82,7 +86,7 @@ pub struct Frame {
     pub body_len: u32,
     /// Kind-specific bits.
     pub flags: u32,
-    /// The other lineage when this group was built.
+    /// The durable end of the manifest (in a journal group) or of the journal (in a manifest group).
     pub cross_mark: CrossMark,
 }
 
@@ -111,7 +115,7 @@ pub struct DecodedGroup<'a> {
 }
 
 impl Frame {
-    /// Encodes the header for `body` (which must be `body_len` long in sum) and puts both together.
+    /// Encodes the header and prepends it to `body`, whose total length must be `body_len`.
     ///
     /// # Panics
     /// If the body's length is not `body_len` or the group is larger than [`GROUP_BYTES_MAX`].
@@ -134,20 +138,24 @@ impl Frame {
         EncodedGroup { pieces, len, hash }
     }
 
-    /// Writes the header for a body with this checksum into the empty `writer`; gives the group's whole
-    /// length and its hash.
+    /// Writes the header for a body with this checksum into the empty `writer`. Returns the group's whole length and its
+    /// hash.
     ///
     /// # Panics
-    /// If the group is larger than [`GROUP_BYTES_MAX`] or claims to know itself durable.
+    /// If the group is larger than [`GROUP_BYTES_MAX`] or marks itself durable.
     pub(super) fn write_header(
         &self,
         kind: FrameKind,
         body_crc: u32,
         writer: &mut Writer,
     ) -> (u32, u64) {
+        debug_assert!(
+            writer.as_slice().is_empty(),
+            "the checksum covers only this header"
+        );
         assert!(
             self.durable_through < self.seq,
-            "a group cannot witness itself"
+            "a group cannot mark itself durable"
         );
         let len = round_up(FRAME_BYTES + self.body_len as usize);
         assert!(len <= GROUP_BYTES_MAX, "a group of {len} bytes");
@@ -247,8 +255,12 @@ impl Frame {
     }
 }
 
-/// A hash over the whole header. Not a CRC: that of bytes which end with their own CRC is the same for all.
+/// Hashes a whole header. A CRC would not do, because all bytes that end with their own CRC have the same CRC.
 fn hash_of(header: &[u8]) -> u64 {
+    debug_assert!(
+        header.len() == FRAME_BYTES,
+        "writer and reader hash the same bytes"
+    );
     let words = header.chunks(8).map(|chunk| {
         let mut word = [0; 8];
         let bytes = word.iter_mut().zip(chunk);

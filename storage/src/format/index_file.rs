@@ -1,9 +1,9 @@
 //! The index beside a sealed segment: derived, rebuilt on any doubt.
 //!
 //! Owns: an rkyv archive in an envelope of magic, version, length and CRC.
-//! Never: evidence about the log (I9).
+//! Never: serves as evidence about the log (I9).
 //! Invariants: names the segment and the end it describes; a reader that expects others ignores it.
-//! Source: kafka.md 3.3, reliability.md I9.
+//! Source: docs/design/kafka.md#indexes, docs/design/storage.md#invariants (I9).
 
 use rkyv::api::high::to_bytes_in;
 use rkyv::util::AlignedVec;
@@ -15,13 +15,17 @@ use model::wire::{Reader, Writer};
 const MAGIC: &[u8; 8] = b"RMQINDEX";
 const WHAT: &str = "index file";
 
-/// Entries of one file at most.
+/// The maximum number of entries in a file.
 pub const ENTRIES_MAX: usize = 65_536;
 
-/// Bytes of one file at most.
+/// The maximum size of a file.
 pub const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
+const _: () = assert!(
+    ((ENTRIES_MAX + 8) * size_of::<Entry>()) as u64 <= FILE_BYTES_MAX,
+    "the largest index can be loaded"
+);
 
-/// Bytes of an envelope that are kept: the index of most segments and a snapshot of some thousand producers.
+/// The capacity that an envelope keeps between files. It fits most indexes and snapshots.
 const ENVELOPE_KEPT_BYTES: usize = 128 * 1024;
 
 /// One entry.
@@ -59,10 +63,10 @@ impl IndexFile {
         Ok(envelope.parts().concat())
     }
 
-    /// As [`Self::encode`], into memory that is used again.
+    /// Like [`Self::encode`], but into a reusable envelope.
     ///
     /// # Errors
-    /// As [`Self::encode`].
+    /// See [`Self::encode`].
     pub fn encode_into(&self, envelope: &mut Envelope) -> Result<(), FormatError> {
         let too_large = FormatError::Inconsistent {
             what: WHAT,
@@ -94,8 +98,7 @@ impl IndexFile {
     }
 }
 
-/// A derived file as it is written: magic, version, CRC32C and length of an archive, then the archive. Its memory is used
-/// for one file after the other.
+/// A reusable buffer for a derived file: magic number, version, CRC32C and length, followed by the archive.
 #[derive(Debug, Default)]
 pub struct Envelope {
     head: Writer,
@@ -103,20 +106,20 @@ pub struct Envelope {
 }
 
 impl Envelope {
-    /// What the file consists of.
+    /// The header and the archive.
     #[must_use]
     pub fn parts(&self) -> [&[u8]; 2] {
         [self.head.as_slice(), self.body.as_slice()]
     }
 
-    /// Gives memory back that an unusually large file needed.
+    /// Frees the memory that an unusually large file needed.
     pub fn trim(&mut self) {
         if self.body.capacity() > ENVELOPE_KEPT_BYTES {
             self.body = AlignedVec::new();
         }
     }
 
-    /// Archives something of about `len` bytes.
+    /// Archives a value of about `len` bytes.
     pub(super) fn fill<E>(
         &mut self,
         magic: &[u8; 8],
@@ -137,7 +140,7 @@ impl Envelope {
     }
 }
 
-/// Takes an archive out of its envelope, into memory aligned for it.
+/// Verifies an envelope and copies its archive to aligned memory.
 pub(super) fn unwrap(
     bytes: &[u8],
     magic: &[u8; 8],

@@ -2,10 +2,9 @@
 //!
 //! Owns: the file header, entries, the body of a journal group.
 //! Never: resolves local log ids; the manifest does.
-//! Invariants: a body is the table of entries followed by their payloads, in the same order, back to back;
-//! a lineage is one process start, its files are numbered from 0 and its groups from 1
-//! across files, so (lineage order in the manifest, file number, position) orders everything.
-//! Source: reliability.md 2.2, 2.4.
+//! Invariants: a body is the table of entries followed by their payloads in the same order. A lineage is one process start.
+//! Its files count from 0, and its groups count from 1 across files.
+//! Source: docs/design/storage.md#layout, docs/design/recovery.md#verdicts.
 
 use bytes::{Bytes, BytesMut};
 use model::batch::{JOINED_BYTES_MIN, crc_with_batch, joined_crc};
@@ -29,7 +28,7 @@ const ENTRY: &str = "journal entry";
 /// Bytes of one entry in the table.
 pub const ENTRY_BYTES: usize = 96;
 
-/// Entries of one group at most.
+/// The maximum number of entries in a group.
 pub const ENTRIES_MAX: usize = 1_000_000;
 
 /// Block 0 of a journal file; groups start at block 1.
@@ -45,7 +44,7 @@ pub struct JournalHeader {
     pub first_seq: u64,
     /// The core.
     pub shard: ShardId,
-    /// What the writer keeps to.
+    /// The guarantees of the writer, such as `FLAG_END_KEPT`.
     pub flags: u32,
 }
 
@@ -58,7 +57,7 @@ impl JournalHeader {
         writer.into_vec()
     }
 
-    /// As [`Self::encode`], in place of what a writer holds.
+    /// Like [`Self::encode`], but replaces the contents of a writer.
     pub fn encode_into(&self, writer: &mut Writer) {
         writer.clear();
         writer
@@ -130,11 +129,11 @@ pub struct SegDurableEntry {
     pub group_seq: u64,
     /// Last offset of that group.
     pub last: Offset,
-    /// Where that group lies; `None` from builds that did not say it.
+    /// The location of that group. Older builds did not record it.
     pub place: Option<GroupPlace>,
 }
 
-/// Where a durable segment group lies, and what a start that begins there does not read.
+/// The location of a durable segment group, and a summary that lets recovery skip the groups before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupPlace {
     /// Position in the file, multiple of 4096.
@@ -147,7 +146,7 @@ pub struct GroupPlace {
     pub has_producers: bool,
 }
 
-/// Flag of a witness: the log had idempotent producers.
+/// A flag in a segment mark: the log had idempotent producers.
 const FLAG_PRODUCERS: u32 = 1;
 
 /// One entry of a group.
@@ -155,7 +154,7 @@ const FLAG_PRODUCERS: u32 = 1;
 pub enum Entry<'a> {
     /// Batches, verbatim.
     Append(AppendEntry, &'a [u8]),
-    /// Witness of a segment.
+    /// A segment mark.
     SegDurable(SegDurableEntry),
 }
 
@@ -168,29 +167,29 @@ pub fn topic_tag(topic: TopicId) -> u64 {
         .map_or(0, |bytes| u64::from_le_bytes(*bytes))
 }
 
-/// Collects the entries of one group after the other; its memory is used again.
+/// A reusable builder of journal groups.
 #[derive(Clone, Debug, Default)]
 pub struct GroupBuilder {
     header: Writer,
     table: Writer,
-    /// Payload of the entry that says where logs ended.
-    said: Writer,
-    /// Header, table and that payload of the groups on their way.
+    /// The payload of the Ends entry.
+    ends_payload: Writer,
+    /// The headers, tables and Ends payloads of the groups in flight.
     front: BytesMut,
     payloads: Vec<Bytes>,
-    /// Lists of pieces of the groups on their way.
+    /// Lists of pieces of the groups in flight.
     lists: Lists,
     /// CRC32C of `payloads`, back to back.
     payloads_crc: u32,
     payloads_len: usize,
     count: u32,
     bytes: usize,
-    /// Entries that say where logs ended: none or one.
+    /// The number of Ends entries: zero or one.
     ends: u32,
 }
 
 impl GroupBuilder {
-    /// Says where logs ended before this group.
+    /// Adds the Ends entry.
     ///
     /// # Panics
     /// If it is not the first entry.
@@ -199,14 +198,13 @@ impl GroupBuilder {
         let len = ends.payload_len();
         self.table.u8(ends::KIND).u8(0).u16(0);
         self.table.u32(u32::try_from(len).unwrap_or(u32::MAX));
-        ends.encode(&mut self.table, &mut self.said);
+        ends.encode(&mut self.table, &mut self.ends_payload);
         self.table.pad_to(ENTRY_BYTES);
         (self.count, self.ends) = (1, 1);
         self.bytes += ENTRY_BYTES + len;
     }
 
-    /// Adds batches of one log, each a piece of its own; `entry.crc` is computed here, for long batches from their
-    /// own CRC.
+    /// Adds batches of one log as separate pieces. Computes `entry.crc`, reusing the CRC of each long batch.
     pub fn append(&mut self, entry: &AppendEntry, payload: impl IntoIterator<Item = Bytes>) {
         let (mut crc, mut len) = (0, 0);
         for batch in payload {
@@ -240,7 +238,7 @@ impl GroupBuilder {
         self.bytes += ENTRY_BYTES + len;
     }
 
-    /// Adds a witness.
+    /// Adds a segment mark.
     pub fn seg_durable(&mut self, entry: &SegDurableEntry) {
         let start = self.table.len();
         self.table
@@ -263,7 +261,7 @@ impl GroupBuilder {
         self.bytes += ENTRY_BYTES;
     }
 
-    /// Whether neither append nor witness was added. Such a group is legal: it seals.
+    /// Whether the group has no appends and no segment marks. Such a group is a mark group.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.count == self.ends
@@ -279,15 +277,24 @@ impl GroupBuilder {
     pub fn clear(&mut self) {
         self.header.clear();
         self.table.clear();
-        self.said.clear();
+        self.ends_payload.clear();
         self.payloads.clear();
         (self.payloads_crc, self.payloads_len) = (0, 0);
         (self.count, self.bytes, self.ends) = (0, 0, 0);
     }
 
-    /// Puts header and body together, and is empty again; `count` and `body_len` of `frame` are set here.
+    /// Encodes the group and empties the builder. Sets `count` and `body_len` of `frame`.
     #[must_use]
     pub fn finish(&mut self, frame: Frame) -> EncodedGroup {
+        debug_assert!(self.front.is_empty(), "the previous group was split off");
+        debug_assert!(
+            self.bytes == self.table.len() + self.ends_payload.len() + self.payloads_len,
+            "the header describes its body"
+        );
+        debug_assert!(
+            self.table.len() == self.count as usize * ENTRY_BYTES,
+            "the table has one row per entry"
+        );
         let body_len = u32::try_from(self.bytes).unwrap_or(u32::MAX);
         let frame = Frame {
             count: self.count,
@@ -295,8 +302,8 @@ impl GroupBuilder {
             flags: 0,
             ..frame
         };
-        let (table, said) = (self.table.as_slice(), self.said.as_slice());
-        let crc = crc32c::crc32c_append(crc32c::crc32c(table), said);
+        let (table, ends_payload) = (self.table.as_slice(), self.ends_payload.as_slice());
+        let crc = crc32c::crc32c_append(crc32c::crc32c(table), ends_payload);
         let crc = match u32::try_from(self.payloads_len) {
             Ok(len) if self.payloads_len >= JOINED_BYTES_MIN => {
                 joined_crc(crc, self.payloads_crc, len)
@@ -307,7 +314,7 @@ impl GroupBuilder {
                 .fold(crc, |crc, batch| crc32c::crc32c_append(crc, batch)),
         };
         let (len, hash) = frame.write_header(FrameKind::Journal, crc, &mut self.header);
-        for part in [self.header.as_slice(), table, said] {
+        for part in [self.header.as_slice(), table, ends_payload] {
             self.front.extend_from_slice(part);
         }
         let mut pieces = self.lists.list(self.payloads.len() + 1);
@@ -318,10 +325,10 @@ impl GroupBuilder {
     }
 }
 
-/// What a decoded group says of where logs ended before it, if it does.
+/// The Ends entry of a decoded group, if it has one.
 ///
 /// # Errors
-/// As [`entries`].
+/// See [`entries`].
 pub fn ends(group: &DecodedGroup<'_>) -> Result<Option<Ends>, FormatError> {
     let mut body = Reader::new(group.body, ENTRY);
     let count = group.frame.count as usize;
@@ -338,7 +345,7 @@ pub fn ends(group: &DecodedGroup<'_>) -> Result<Option<Ends>, FormatError> {
     Ends::decode(&mut row, body.raw(len)?).map(Some)
 }
 
-/// The appends and witnesses of a decoded group, each with its payload.
+/// The appends and segment marks of a decoded group.
 ///
 /// # Errors
 /// `Truncated` or `Inconsistent`; the body's checksum was verified, so either is a writer's bug or foreign.
@@ -373,7 +380,7 @@ pub fn entries<'a>(group: &DecodedGroup<'a>) -> Result<Vec<Entry<'a>>, FormatErr
     Ok(found)
 }
 
-/// The next entry; `None` for the one that says where logs ended.
+/// Decodes the next entry. Returns `None` for the Ends entry.
 fn entry<'a>(
     mut fields: Reader<'a>,
     payloads: &mut Reader<'a>,
@@ -417,7 +424,7 @@ fn entry<'a>(
     }
 }
 
-/// Where a witness says that a group lies; `None` if it says nothing, or what cannot be.
+/// Decodes the location in a segment mark. Returns `None` if it is absent or impossible.
 fn place(fields: &mut Reader<'_>) -> Result<Option<GroupPlace>, FormatError> {
     let place = GroupPlace {
         position: fields.u64()?,

@@ -1,9 +1,10 @@
-//! Where files lie in a data directory.
+//! The paths of the files in a data directory.
 //!
-//! Owns: every path, both ways.
+//! Owns: building and parsing every path.
 //! Never: touches a file.
-//! Invariants: paths are relative, separated by `/`; what `*_path` makes, `parse_*` reads.
-//! Source: reliability.md 2.2.
+//! Invariants: paths are relative and separated by `/`. Each `parse_*` function reads the name that its `*_path` function
+//! builds.
+//! Source: docs/design/storage.md#layout.
 
 use std::fmt;
 
@@ -19,9 +20,9 @@ const NAME_BYTES: usize = 128;
 pub const SUPERBLOCK_A: &str = "superblock.a";
 /// Second copy of the superblock.
 pub const SUPERBLOCK_B: &str = "superblock.b";
-/// Where partitions lie.
+/// The directory of all partitions.
 pub const PARTITIONS: &str = "p";
-/// Where what recovery set aside lies.
+/// The directory for damaged files that recovery set aside.
 pub const QUARANTINE: &str = "quarantine";
 
 /// Directory of one core.
@@ -152,11 +153,12 @@ impl fmt::Display for Hex<'_> {
     }
 }
 
-/// A name in memory that is asked for once.
+/// Formats a name with a single allocation.
 fn text(name: fmt::Arguments<'_>) -> String {
     let mut text = String::with_capacity(NAME_BYTES);
     let written = fmt::Write::write_fmt(&mut text, name);
     assert!(written.is_ok(), "a string takes whatever is written to it");
+    debug_assert!(text.len() <= NAME_BYTES, "a name needs one allocation");
     text
 }
 

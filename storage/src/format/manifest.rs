@@ -2,15 +2,15 @@
 //!
 //! Owns: the file header and the records.
 //! Never: holds records of clients.
-//! Invariants: a file is a header block, then groups ([`super::frame`], kind `Manifest`, lineage = file uid)
-//! of records. Its first groups carry a checkpoint of everything; the group with [`FLAG_CHECKPOINT_END`]
-//! ends it. Only then the older generation gets `Switched` as its last record, durable before the new
-//! file takes another record, and may be removed. So: an incomplete newest file beside an older one without
-//! `Switched` was never used; one that an older file switched to, or that stands alone, must be whole.
-//! Source: reliability.md 2.2 (manifest records), 2.3 I5 to I8, I12, I13.
+//! Invariants: a file is a header block followed by groups ([`super::frame`]) of records. Its first groups hold a
+//! checkpoint, which ends with [`FLAG_CHECKPOINT_END`]. The older generation then gets `Switched` as its last record. That
+//! record is durable before the new file takes more records. An incomplete newest file was therefore never used if the
+//! older file lacks `Switched`. In every other case it must be complete.
+//! Source: docs/design/storage.md#layout (manifest records), docs/design/storage.md#invariants (I5 to I8, I12, I13).
 
 use bytes::Bytes;
 use model::ids::{PartitionId, ShardId, TopicId, TopicPartition};
+use model::invariant;
 use model::limits::BLOCK_BYTES;
 use model::offset::{LeaderEpoch, Offset};
 
@@ -33,8 +33,14 @@ const KEPT_BYTES: usize = 16 * 1024;
 /// Flag of the group that ends a checkpoint.
 pub const FLAG_CHECKPOINT_END: u32 = 1;
 
-/// Records of one group at most.
+/// The maximum number of records in a group.
 pub const RECORDS_MAX: usize = 1_000_000;
+
+/// The maximum number of records that this build writes in one group.
+pub(crate) const GROUP_RECORDS_MAX: usize = 4_096;
+
+/// An upper bound on the size of one encoded record.
+pub(crate) const RECORD_BYTES_MAX: u64 = 96;
 
 /// Block 0 of a manifest file; groups start at block 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +62,7 @@ impl ManifestHeader {
         writer.into_vec()
     }
 
-    /// As [`Self::encode`], in place of what a writer holds.
+    /// Like [`Self::encode`], but replaces the contents of a writer.
     pub fn encode_into(&self, writer: &mut Writer) {
         writer.clear();
         writer.raw(MAGIC).u32(FORMAT_VERSION).u32(0).raw(&self.uid);
@@ -83,16 +89,16 @@ impl ManifestHeader {
 /// One fact. Later records win over earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// Ids below this were given out; none is given again (I13).
+    /// Ids below this one are used and are never assigned again (I13).
     NextLog(LogId),
     /// A log exists.
     LogCreate {
         /// Its id.
         log: LogId,
-        /// Whose it is.
+        /// The partition.
         tp: TopicPartition,
     },
-    /// A log and all its files are gone.
+    /// A log was deleted with all its files.
     LogDrop(LogId),
     /// A segment exists, headers durable.
     SegmentAdd {
@@ -129,7 +135,7 @@ pub enum Record {
         /// File.
         uid: Uid,
     },
-    /// A compacted segment takes the place of all others of its range (I7).
+    /// A compacted segment replaces all segments in its range (I7).
     SegmentReplace(LogId, Replacement),
     /// First readable offset.
     LogStart {
@@ -165,18 +171,18 @@ pub enum Record {
     Damaged {
         /// Log.
         log: LogId,
-        /// First.
+        /// The first offset.
         from: Offset,
-        /// First after.
+        /// The end of the range, exclusive.
         upto: Offset,
     },
-    /// They can be read again.
+    /// The offsets of a hole can be read again.
     Repaired {
         /// Log.
         log: LogId,
-        /// First.
+        /// The first offset.
         from: Offset,
-        /// First after.
+        /// The end of the range, exclusive.
         upto: Offset,
     },
     /// An orderly stop: everything is in sealed segments. Only skips scans; never proves anything (I8).
@@ -184,7 +190,7 @@ pub enum Record {
         /// The lineage that stopped.
         lineage: Uid,
     },
-    /// The clean stop does not hold any more: first record of every start.
+    /// The first record of every start. It invalidates the clean marker.
     Started,
     /// This file is superseded by that generation; nothing follows.
     Switched {
@@ -202,13 +208,13 @@ pub struct Replacement {
     pub base: Offset,
     /// First offset after it.
     pub upto: Offset,
-    /// Up to there every key was looked at.
+    /// The offset up to which all keys were compared.
     pub clean_upto: Offset,
-    /// Wall clock when the newest segment was created that it replaces, ms.
+    /// The creation time of the newest segment that it replaces, in milliseconds.
     pub created_ms: i64,
     /// File position after the last group.
     pub valid_end: u64,
-    /// Chain hash with which the next segment goes on: that of the history as it was.
+    /// The original chain hash, which the next segment continues.
     pub chain_after: u64,
     /// Largest timestamp, ms; -1 if none.
     pub max_timestamp: i64,
@@ -247,6 +253,10 @@ impl Record {
         out.u32(0);
         let kind = self.encode_fields(out);
         let len = out.len() - start - RECORD_HEADER_BYTES;
+        debug_assert!(
+            (len + RECORD_HEADER_BYTES) as u64 <= RECORD_BYTES_MAX,
+            "writers reserve enough space for every record"
+        );
         let [low, high] = u16::try_from(len).unwrap_or(u16::MAX).to_le_bytes();
         out.overwrite(start, &[kind, 1, low, high]);
     }
@@ -314,7 +324,7 @@ impl Record {
         }
     }
 
-    /// As `encode_fields`, for records that are about neither logs nor segments as such.
+    /// Encodes the records that `encode_fields` does not handle itself.
     fn encode_state(&self, out: &mut Writer) -> u8 {
         match *self {
             Self::LogStart { log, offset } => {
@@ -360,7 +370,7 @@ impl Record {
             | Self::SegmentAdd { .. }
             | Self::SegmentSeal { .. }
             | Self::SegmentRemove { .. }
-            | Self::SegmentReplace(..) => unreachable!("encoded by encode_fields"),
+            | Self::SegmentReplace(..) => invariant!("encoded by encode_fields"),
         }
     }
 
@@ -453,6 +463,10 @@ impl Record {
     }
 
     fn decode_global(kind: u8, fields: &mut Reader<'_>) -> Result<Self, FormatError> {
+        debug_assert!(
+            matches!(kind, 9 | 10 | 13 | 14 | 15),
+            "an unknown kind is never decoded as `Switched`"
+        );
         Ok(match kind {
             9 => Self::JournalAdd {
                 lineage: fields.array()?,
@@ -497,7 +511,7 @@ pub fn encode_group(frame: Frame, records: &[Record]) -> EncodedGroup {
     }
 }
 
-/// Puts one group of records after the other together; its memory is used again.
+/// A reusable encoder of manifest groups.
 #[derive(Clone, Debug, Default)]
 pub struct GroupWriter {
     header: Writer,
@@ -505,7 +519,7 @@ pub struct GroupWriter {
 }
 
 impl GroupWriter {
-    /// As [`encode_group`]; gives the group's whole length and its hash, the bytes are those of [`Self::parts`].
+    /// Like [`encode_group`]. Returns the padded length and the hash; [`Self::parts`] has the bytes.
     pub fn write<'a>(
         &mut self,
         frame: Frame,
@@ -519,6 +533,10 @@ impl GroupWriter {
             record.encode(&mut self.body);
             count += 1;
         }
+        debug_assert!(
+            count as usize <= RECORDS_MAX,
+            "the decoder accepts every group that is written"
+        );
         let frame = Frame {
             count,
             body_len: u32::try_from(self.body.len()).unwrap_or(u32::MAX),
@@ -538,7 +556,7 @@ impl GroupWriter {
 /// The records of a decoded group.
 ///
 /// # Errors
-/// As [`Record::decode`].
+/// See [`Record::decode`].
 pub fn records(group: &DecodedGroup<'_>) -> Result<Vec<Record>, FormatError> {
     let count = group.frame.count as usize;
     if count > RECORDS_MAX || count > group.body.len() {

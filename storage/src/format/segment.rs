@@ -4,7 +4,7 @@
 //! Never: changes a batch.
 //! Invariants: groups start at block 2, each on a block; a group holds one or more RecordBatch v2 back to
 //! back, verbatim; padding is zero; group numbers rise by one from 0.
-//! Source: reliability.md 2.2.
+//! Source: docs/design/storage.md#layout.
 
 use bytes::Bytes;
 use model::batch::crc_with_batch;
@@ -27,11 +27,11 @@ const GROUP: &str = "segment group";
 /// Bytes of a group's header.
 pub const GROUP_HEADER_BYTES: usize = 128;
 
-/// Position of the first group: behind both copies of the header.
+/// Position of the first group: after both copies of the header.
 pub const FIRST_GROUP_POSITION: u64 = 2 * BLOCK_BYTES as u64;
 
-/// How far behind the start of a missing group the next one begins at most, bytes: a second group of a log is written
-/// beside one on its way only if that one is no longer than this.
+/// The maximum distance in bytes from the start of a lost group to the next group. The writer starts a second group only if
+/// the one in flight is no longer than this.
 ///
 /// `longest` is the longest durable group before them in the segment, bytes with padding.
 #[must_use]
@@ -46,15 +46,19 @@ pub const fn reach(longest: u64) -> u64 {
 /// [`reach`] of a segment without groups.
 const REACH_BYTES_MIN: u64 = 64 * 1024;
 
-/// Bytes of one group's payload at most.
+/// The maximum size of a group's payload.
 pub const PAYLOAD_BYTES_MAX: usize = 128 * 1024 * 1024;
+const _: () = assert!(
+    round_up(GROUP_HEADER_BYTES + PAYLOAD_BYTES_MAX) <= u32::MAX as usize,
+    "the length of a group fits a write"
+);
 
 /// Blocks 0 and 1 of a segment, identical.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentHeader {
     /// This file.
     pub uid: Uid,
-    /// Whose records.
+    /// The partition.
     pub tp: TopicPartition,
     /// First offset that may be in it.
     pub base: Offset,
@@ -62,7 +66,7 @@ pub struct SegmentHeader {
     pub created_ms: i64,
     /// Which log, so that a file of a dropped log is not taken for one of its successor.
     pub log: LogId,
-    /// What the writer keeps to.
+    /// The guarantees of the writer, such as `FLAG_END_KEPT`.
     pub flags: u32,
 }
 
@@ -75,15 +79,19 @@ impl SegmentHeader {
         writer.into_vec()
     }
 
-    /// As [`Self::encode`], in place of what a writer holds.
+    /// Like [`Self::encode`], but replaces the contents of a writer.
     pub fn encode_into(&self, writer: &mut Writer) {
         writer.clear();
         self.write_fields(writer);
         add_checksum(writer, BLOCK_BYTES);
     }
 
-    /// Everything that a header always has.
+    /// Writes the fields that every header has.
     pub(super) fn write_fields(&self, writer: &mut Writer) {
+        debug_assert!(
+            writer.as_slice().is_empty(),
+            "a header starts with its magic number"
+        );
         writer
             .raw(MAGIC)
             .u32(FORMAT_VERSION)
@@ -127,7 +135,7 @@ impl SegmentHeader {
     /// Reads whichever of the two copies is good.
     ///
     /// # Errors
-    /// Neither is; the error is the first one's.
+    /// Neither copy is valid. The error describes the first copy.
     pub fn decode_either(bytes: &[u8]) -> Result<Self, FormatError> {
         Self::decode(bytes).or_else(|first| {
             let second = bytes.get(BLOCK_BYTES..).ok_or(first)?;
@@ -193,7 +201,7 @@ impl GroupPayload {
         Self { pieces, crc }
     }
 
-    /// Batches that lie back to back.
+    /// Wraps batches that are contiguous in one buffer.
     #[must_use]
     pub fn gathered(batches: Bytes) -> Self {
         let crc = crc32c::crc32c(&batches);
@@ -205,7 +213,7 @@ impl GroupPayload {
 }
 
 impl GroupHeader {
-    /// Puts header and batches together; `payload_len` is set here.
+    /// Encodes the header and prepends it to the batches. Sets `payload_len`.
     ///
     /// # Panics
     /// If the payload is empty or larger than [`PAYLOAD_BYTES_MAX`].
@@ -225,11 +233,11 @@ impl GroupHeader {
         }
     }
 
-    /// Writes the header of a group with a payload of this length and CRC32C in place of what a writer holds; gives the
-    /// group's whole length.
+    /// Replaces the contents of a writer with the header for a payload of this length and CRC32C. Returns the padded length
+    /// of the group.
     ///
     /// # Panics
-    /// As [`Self::encode`].
+    /// See [`Self::encode`].
     pub fn encode_into(&self, (sum, crc): (usize, u32), writer: &mut Writer) -> u32 {
         assert!(sum > 0, "a group holds at least one batch");
         assert!(sum <= PAYLOAD_BYTES_MAX, "a group of {sum} bytes");
@@ -254,7 +262,7 @@ impl GroupHeader {
         u32::try_from(round_up(GROUP_HEADER_BYTES + sum)).unwrap_or(u32::MAX)
     }
 
-    /// Reads only the header at the front of `bytes`; gives the group's whole length as well.
+    /// Reads only the header at the front of `bytes`. Returns the group's whole length as well.
     ///
     /// # Errors
     /// Any [`FormatError`] but `Misplaced`.
@@ -306,8 +314,8 @@ impl GroupHeader {
         Ok((header, fields.u32()?))
     }
 
-    /// Reads the group at the front of `bytes`, which lies at `position` of segment `uid`: header, place,
-    /// payload checksum, zero padding. The batches themselves are the caller's to look at.
+    /// Decodes the group that was read at `position` of segment `uid`. Verifies its header, location, checksum and padding.
+    /// The caller verifies the batches.
     ///
     /// # Errors
     /// Any [`FormatError`].

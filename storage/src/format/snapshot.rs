@@ -1,9 +1,9 @@
 //! The snapshot of a partition's producers: derived, rebuilt from the log on any doubt.
 //!
 //! Owns: an rkyv archive in the same envelope as the index; another one for logs with transactions.
-//! Never: evidence about the log (I9).
+//! Never: serves as evidence about the log (I9).
 //! Invariants: describes the state after all batches below `upto`, all five batches of each producer.
-//! Source: kafka.md 3.7.
+//! Source: docs/design/kafka.md#producer-state.
 
 use model::offset::Offset;
 use rkyv::api::high::to_bytes_in;
@@ -13,11 +13,11 @@ use super::FormatError;
 use super::index_file::{Envelope, unwrap};
 
 const MAGIC: &[u8; 8] = b"RMQPRODS";
-/// Of a log with transactions.
+/// The magic number for a log with transactions.
 const MAGIC_TRANSACTIONS: &[u8; 8] = b"RMQPRODT";
 const WHAT: &str = "producer snapshot";
 
-/// Bytes of one file at most.
+/// The maximum size of a file.
 pub const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 /// One stored batch.
@@ -75,26 +75,26 @@ pub struct Transactional {
 /// A transaction that was aborted.
 #[derive(Archive, Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub struct AbortedTransaction {
-    /// Whose it was.
+    /// The producer.
     pub producer: u64,
     /// Its first record.
     pub first: u64,
     /// Its marker.
     pub marker: u64,
-    /// Transactions that ended behind it began here or later.
+    /// Transactions that ended after it began here or later.
     pub decided: u64,
 }
 
 /// The transactions of one partition.
 #[derive(Archive, Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize)]
 pub struct TransactionsPart {
-    /// By id; all of them are in the snapshot beside.
+    /// The transactional producers, sorted by id. The snapshot contains each of them.
     pub producers: Vec<Transactional>,
-    /// In the order of their markers.
+    /// The aborted transactions are sorted by marker offset.
     pub aborted: Vec<AbortedTransaction>,
 }
 
-/// What a file says: the producers, and the transactions if there are any.
+/// The contents of a snapshot file: the producers and their transactions.
 #[derive(Archive, Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub struct ProducersFile {
     /// The producers.
@@ -114,7 +114,7 @@ impl From<Snapshot> for ProducersFile {
 }
 
 impl ProducersFile {
-    /// The file's bytes, into memory that is used again. Without transactions it has the form that it had before there were any.
+    /// Encodes the file into a reusable envelope. A log without transactions uses the older, shorter form.
     ///
     /// # Errors
     /// `Inconsistent` if it cannot be archived.
@@ -177,10 +177,10 @@ impl Snapshot {
         Ok(envelope.parts().concat())
     }
 
-    /// As [`Self::encode`], into memory that is used again.
+    /// Like [`Self::encode`], but into a reusable envelope.
     ///
     /// # Errors
-    /// As [`Self::encode`].
+    /// See [`Self::encode`].
     pub fn encode_into(&self, envelope: &mut Envelope) -> Result<(), FormatError> {
         let len = self.archived_len();
         let archive = |body| to_bytes_in::<_, rkyv::rancor::Error>(self, body);

@@ -1,10 +1,10 @@
-//! The superblock: whose directory this is.
+//! The superblock, which identifies a data directory.
 //!
 //! Owns: identity and fixed parameters of a data directory, in two slots.
 //! Never: changes after formatting, except by raising `sequence`.
-//! Invariants: the slot with the higher sequence is current; a slot that is not zero and not readable may
-//! be the newer one, so the directory is then unreadable.
-//! Source: reliability.md 1.2 (`disk_id`), 2.2, 2.5 step 1.
+//! Invariants: the slot with the higher sequence is current. A corrupt slot may be the newer one, so it makes the directory
+//! unusable.
+//! Source: docs/design/metadata.md#identities (`disk_id`), docs/design/storage.md#layout, docs/design/recovery.md#steps (step 1).
 
 use model::ids::BrokerId;
 use model::limits::BLOCK_BYTES;
@@ -16,7 +16,7 @@ use model::wire::Writer;
 const MAGIC: &[u8; 8] = b"RMQSUPER";
 const WHAT: &str = "superblock";
 
-/// What a data directory says of itself.
+/// The identity of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Superblock {
     /// Rises with every rewrite.
@@ -27,7 +27,7 @@ pub struct Superblock {
     pub cluster: Uid,
     /// The broker it belongs to.
     pub broker: BrokerId,
-    /// Number of cores whose stores lie here.
+    /// The number of data cores that use the directory.
     pub shards: u16,
     /// Wall clock when it was formatted, ms.
     pub created_ms: i64,

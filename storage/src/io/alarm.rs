@@ -1,13 +1,13 @@
-//! What an operator must hear of the device, and the limits that decide it.
+//! Alarms about the device, and their thresholds.
 //!
 //! Owns: [`Alarm`], [`SpaceLevel`], [`SpaceLimits`], [`StallLimits`].
 //! Never: logs anything; the shell does.
-//! Invariants: a level holds all limits above it: what is full is scarce and low, too.
-//! Source: reliability.md 2.7, ADR-0011.
+//! Invariants: each level includes the milder ones: a full device is also scarce and low.
+//! Source: docs/design/storage.md#disk-failures, ADR-0011.
 
 use std::time::Duration;
 
-/// Something about the device that an operator must hear.
+/// A condition of the device that an operator must know about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Alarm {
     /// Free space reached another level, for worse or for better.
@@ -19,12 +19,12 @@ pub enum Alarm {
         /// Bytes of the file system in all.
         total: u64,
     },
-    /// A write is on its way for so long that the device counts as unfit.
+    /// A write has been in flight for so long that the device counts as unfit.
     Stalled {
-        /// How long at least.
+        /// A lower bound on the wait.
         waited: Duration,
     },
-    /// All writes that had been on their way for so long came back.
+    /// All stalled writes have completed.
     StallOver,
 }
 
@@ -35,18 +35,18 @@ pub enum SpaceLevel {
     Ample,
     /// An operator should make room.
     Low,
-    /// What retention allows to delete is looked for at once; little is prepared ahead.
+    /// Retention runs more often, and preallocation is minimal.
     Scarce,
     /// Appends are refused.
     Full,
 }
 
-/// One limit of free space: below the share of the device, unless there are enough bytes all the same.
+/// A threshold of free space. It is crossed when both the share and the byte count are too low.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpaceLimit {
-    /// Free bytes per thousand of the whole...
+    /// The free share of the device, in thousandths.
     pub permille: u64,
-    /// ...but never while at least this many bytes are free: 5 % of a large device are much.
+    /// This many free bytes are always enough, because 5 % of a large device is a lot.
     pub bytes_enough: u64,
 }
 
@@ -85,7 +85,7 @@ impl Default for SpaceLimits {
 }
 
 impl SpaceLimits {
-    /// The level for so many free bytes of so many in all.
+    /// The level for `free` of `total` bytes.
     #[must_use]
     pub fn level(&self, free: u64, total: u64) -> SpaceLevel {
         if self.full.is_crossed(free, total) {
@@ -100,12 +100,12 @@ impl SpaceLimits {
     }
 }
 
-/// How long a write may be on its way.
+/// The limits on the duration of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StallLimits {
-    /// From then on the device counts as unfit.
+    /// The duration after which the device counts as unfit.
     pub unfit: Duration,
-    /// From then on the device is fenced: the process ends (A10).
+    /// The duration after which the device is fenced and the process ends (A10).
     pub fence: Duration,
 }
 

@@ -1,14 +1,14 @@
 //! A store's I/O on a disk in memory.
 //!
-//! Owns: [`MemoryIo`], the open files of one core; what a loss of power leaves of I/O that was on its way.
-//! Never: holds back, reorders or refuses anything but for lack of room; who wants that does it around this.
-//! Invariants: outcomes are those of the shell of the data cores; a file that is removed while it is open takes writes
-//! and reads until it is closed.
-//! Source: architecture.md A3, reliability.md 2.1, 3.2.
+//! Owns: [`MemoryIo`]: the open files of one core, and the effect of a power loss on I/O in flight.
+//! Never: delays or reorders I/O, or injects faults; callers do that.
+//! Invariants: outcomes match those of the real shell. A removed file stays readable and writable until it is closed.
+//! Source: ARCHITECTURE.md#invariants (A3), docs/design/storage.md#device-contract, docs/design/testing.md#simulation.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use model::invariant;
 use model::limits::BLOCK_BYTES;
 use model::prng::Prng;
 
@@ -95,17 +95,17 @@ impl MemoryIo {
         (id, outcome.unwrap_or_else(IoOutcome::Failed))
     }
 
-    /// Power fails: each of `under_way` has happened, or not, or in part. Nothing is open from now on.
+    /// Simulates a power loss. Each operation in `in_flight` happens fully, partly or not at all. All files are closed.
     ///
     /// # Panics
-    /// As [`Self::perform`].
+    /// See [`Self::perform`].
     pub fn lose_power(
         &mut self,
         disk: &mut MemoryDisk,
-        under_way: impl IntoIterator<Item = Io>,
+        in_flight: impl IntoIterator<Item = Io>,
         prng: &mut Prng,
     ) {
-        for io in under_way {
+        for io in in_flight {
             match prng.below(3) {
                 0 => {}
                 1 => self.perform_in_part(disk, io, prng),
@@ -116,11 +116,11 @@ impl MemoryIo {
         self.removed = MemoryDisk::new();
     }
 
-    /// Leaves what a loss of power may leave of an I/O that it meets in the middle: any sectors of a write, any part of a
-    /// new file. Nothing else has a middle: it happens.
+    /// Simulates a power loss during an operation. Any sectors of a write and any part of a new file may survive. Other
+    /// operations are atomic.
     ///
     /// # Panics
-    /// As [`Self::perform`].
+    /// See [`Self::perform`].
     pub fn perform_in_part(&mut self, disk: &mut MemoryDisk, io: Io, prng: &mut Prng) {
         match io {
             Io::Write {
@@ -162,7 +162,7 @@ impl MemoryIo {
         file: FileKey,
     ) -> (&'f mut MemoryDisk, &'f str) {
         let Some(path) = self.open.get(&file) else {
-            unreachable!("only open files are read and written, not {file:?}")
+            invariant!("only open files are read and written, not {file:?}")
         };
         match self.removed.files.contains_key(path) {
             true => (&mut self.removed, path),

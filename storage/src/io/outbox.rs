@@ -1,9 +1,9 @@
-//! I/O that waits to be carried out, and what each one under way is for.
+//! The queue of I/O operations, and the purpose of each one in flight.
 //!
 //! Owns: numbers of I/Os and files; the queue that `poll_io` drains.
-//! Never: looks at outcomes.
-//! Invariants: every I/O under way has exactly one purpose; numbers are never used twice.
-//! Source: architecture.md section 5.
+//! Never: inspects outcomes.
+//! Invariants: every I/O in flight has exactly one purpose; numbers are never used twice.
+//! Source: docs/design/runtime.md#contracts.
 
 use std::collections::VecDeque;
 
@@ -16,7 +16,7 @@ use crate::buffers::pieces::Lists;
 use crate::ids::{FileKey, IoId, LogId, SegmentAt};
 use crate::io::{FileOp, HEAD_BYTES_MAX, Io};
 
-/// What an I/O is for.
+/// The reason for an I/O operation, which routes its completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// A journal file is created.
@@ -35,11 +35,11 @@ pub(crate) enum Purpose {
     ManifestGroup,
     /// A segment file is created, with its header.
     SegmentCreate(SegmentAt),
-    /// A group is written to it; the number is the group's in the segment.
+    /// A segment group is written. The last field is its number in the segment.
     SegmentGroup(SegmentAt, FileKey, u64),
-    /// It gets longer.
+    /// A segment file is extended.
     SegmentExtend(SegmentAt, FileKey),
-    /// It is opened again.
+    /// A segment file is opened.
     SegmentOpen(SegmentAt),
     /// A read by its number.
     Read(u64),
@@ -49,10 +49,10 @@ pub(crate) enum Purpose {
     IndexScan(SegmentAt, FileKey),
     /// A derived file is written, which nothing depends on.
     Derived,
-    /// A file is removed, cut to what is used, or closed, which nothing depends on.
+    /// A file is removed, trimmed or closed. Nothing waits for the result.
     Cleanup,
-    /// A segment of an earlier start is cut to what is used.
-    GiveBack,
+    /// A segment of an earlier start is trimmed.
+    Trim,
     /// A log is compacted.
     Compact(LogId),
     /// Free space of the device.
@@ -64,7 +64,7 @@ pub(crate) enum Purpose {
 pub(crate) struct Outbox {
     queue: VecDeque<Io>,
     purposes: FastMap<u64, Purpose>,
-    /// Writes in the order they were asked for; those that came back leave when they are the oldest.
+    /// The writes in the order of submission. A completed write leaves when it reaches the front.
     writes: VecDeque<IoId>,
     next_io: u64,
     next_file: u64,
@@ -73,12 +73,12 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
-    /// An empty list for so many pieces of one write.
+    /// Returns an empty list for the `count` pieces of one write.
     pub(crate) fn list(&mut self, count: usize) -> Pieces {
         self.lists.list(count)
     }
 
-    /// Memory with these parts together, for one write.
+    /// Joins the parts into one buffer for a write.
     pub(crate) fn draft(&mut self, parts: &[&[u8]]) -> Bytes {
         self.drafts.copy(parts)
     }
@@ -98,6 +98,7 @@ impl Outbox {
         pieces: impl Into<Pieces>,
         len: u32,
     ) {
+        debug_assert!(file.0 < self.next_file, "a written file got its key here");
         assert!(position.is_multiple_of(4_096), "writes start at a block");
         assert!(
             len.is_multiple_of(4_096) && len > 0,
@@ -118,6 +119,10 @@ impl Outbox {
 
     /// Queues a read.
     pub(crate) fn read(&mut self, purpose: Purpose, (file, position): (FileKey, u64), len: u32) {
+        debug_assert!(
+            file.0 < self.next_file,
+            "a file that is read got its key here"
+        );
         assert!(position.is_multiple_of(4_096), "reads start at a block");
         assert!(
             len.is_multiple_of(4_096) && len > 0,
@@ -135,6 +140,7 @@ impl Outbox {
     /// Queues a file operation.
     pub(crate) fn file(&mut self, purpose: Purpose, op: FileOp) {
         if let FileOp::Create { len, head, .. } = &op {
+            debug_assert!(len.is_multiple_of(4_096), "files are whole blocks");
             let head = head.len();
             assert!(
                 head <= HEAD_BYTES_MAX && head as u64 <= *len,
@@ -145,12 +151,23 @@ impl Outbox {
         self.queue.push_back(Io::File { id, op });
     }
 
+    /// Queues the closing of a file.
+    pub(crate) fn close_file(&mut self, file: FileKey) {
+        debug_assert!(file.0 < self.next_file, "a closed file got its key here");
+        self.file(Purpose::Cleanup, FileOp::Close { file });
+    }
+
+    /// Queues the removal of a file. If it fails, the file stays as an orphan.
+    pub(crate) fn remove_file(&mut self, path: String) {
+        self.file(Purpose::Cleanup, FileOp::Remove { path });
+    }
+
     /// Next I/O to carry out.
     pub(crate) fn poll(&mut self) -> Option<Io> {
         self.queue.pop_front()
     }
 
-    /// What a completed I/O was for; `None` if it was never asked for or already completed.
+    /// Returns the purpose of a completed operation, or `None` if it is not in flight.
     pub(crate) fn complete(&mut self, id: IoId) -> Option<Purpose> {
         let purpose = self.purposes.remove(&id.0);
         let purposes = &self.purposes;
@@ -162,13 +179,19 @@ impl Outbox {
         purpose
     }
 
-    /// The write that is on its way for the longest time.
+    /// The oldest write in flight.
     pub(crate) fn oldest_write(&self) -> Option<IoId> {
+        debug_assert!(
+            self.writes
+                .front()
+                .is_none_or(|id| self.purposes.contains_key(&id.0)),
+            "the watchdog never waits for a completed write"
+        );
         self.writes.front().copied()
     }
 
-    /// I/Os asked for and not completed.
-    pub(crate) fn under_way(&self) -> usize {
+    /// The number of operations that are queued or in flight.
+    pub(crate) fn in_flight(&self) -> usize {
         self.purposes.len()
     }
 

@@ -3,13 +3,13 @@
 //! Owns: which epoch starts at which offset.
 //! Never: decides who leads.
 //! Invariants: epochs and start offsets both rise strictly from entry to entry; bounded in length.
-//! Source: KIP-101, KIP-320, kafka.md 4.5.
+//! Source: KIP-101, KIP-320, docs/design/kafka.md#leader-epochs.
 
 use std::collections::VecDeque;
 
 use model::offset::{LeaderEpoch, Offset};
 
-/// Entries kept; beyond it the oldest is forgotten, which makes answers about it coarser, never wrong.
+/// The maximum number of entries. Dropping the oldest makes answers about it coarser, but never wrong.
 pub const EPOCHS_PER_LOG_MAX: usize = 4_096;
 
 /// Start of one leader epoch.
@@ -45,6 +45,10 @@ impl EpochTable {
         if self.entries.len() > EPOCHS_PER_LOG_MAX {
             self.entries.pop_front();
         }
+        debug_assert!(
+            self.entries.len() <= EPOCHS_PER_LOG_MAX,
+            "the epoch table is bounded"
+        );
     }
 
     /// The newest epoch.
@@ -53,20 +57,24 @@ impl EpochTable {
         self.entries.back().map(|entry| entry.epoch)
     }
 
-    /// Where the newest epoch starts.
+    /// The start offset of the newest epoch.
     #[must_use]
     pub fn newest_start(&self) -> Option<Offset> {
         self.entries.back().map(|entry| entry.start)
     }
 
-    /// (largest known epoch not above `epoch`, its end); for an epoch older than all known ones
-    /// (itself, start of the oldest); `None` above the newest or if nothing is known.
+    /// Returns the largest known epoch not above `epoch`, and its end offset. An epoch older than all known ones ends at
+    /// the start of the oldest. Returns `None` for an epoch newer than all known ones.
     #[must_use]
     pub fn end_of(&self, epoch: LeaderEpoch, log_end: Offset) -> Option<(LeaderEpoch, Offset)> {
         let newest = self.newest()?;
         if epoch > newest {
             return None;
         }
+        debug_assert!(
+            self.iter().is_sorted_by(|a, b| a.epoch < b.epoch),
+            "epochs are sorted for a binary search"
+        );
         let after = self.entries.partition_point(|entry| entry.epoch <= epoch);
         let end = self.entries.get(after).map_or(log_end, |entry| entry.start);
         let floor = after.checked_sub(1).and_then(|at| self.entries.get(at));
@@ -95,6 +103,10 @@ impl EpochTable {
         if let Some(first) = self.entries.front_mut() {
             first.start = first.start.max(log_start);
         }
+        debug_assert!(
+            self.iter().is_sorted_by(|a, b| a.start < b.start),
+            "trimming keeps the start offsets rising"
+        );
     }
 
     /// Every entry, oldest first.

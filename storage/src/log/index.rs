@@ -1,15 +1,19 @@
 //! The sparse index of one segment: where to start reading for an offset or a timestamp.
 //!
-//! Owns: entries for every so many bytes of groups, thinned so that their number stays bounded.
-//! Never: evidence about the log (I9): it only says where to look.
+//! Owns: the entries, which are thinned so that their number stays bounded.
+//! Never: serves as evidence about the log (I9). It only tells a reader where to start.
 //! Invariants: entries rise strictly in offset and position; a block is the file range from one entry to
 //! the next and holds whole groups.
-//! Source: kafka.md 3.3, reliability.md I9.
+//! Source: docs/design/kafka.md#indexes, docs/design/storage.md#invariants (I9).
 
 use model::offset::Offset;
 
-/// Entries of one segment at most; beyond it every second one is dropped and the spacing doubles.
+/// The maximum number of entries. Beyond it, every second entry is dropped and the spacing doubles.
 pub const INDEX_ENTRIES_MAX: usize = 4_096;
+const _: () = assert!(
+    INDEX_ENTRIES_MAX <= crate::format::index_file::ENTRIES_MAX,
+    "every index fits an index file"
+);
 
 /// Bytes of groups between two entries, at first.
 pub const INDEX_SPACING_BYTES: u64 = 64 * 1024;
@@ -40,7 +44,7 @@ pub struct IndexBlock {
     pub max_timestamp: i64,
 }
 
-/// A group as the index is told of it.
+/// The fields of a group that the index needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IndexedGroup {
     /// First offset.
@@ -76,7 +80,7 @@ impl SparseIndex {
         }
     }
 
-    /// From a side file that was checked by the format; `None` if the entries contradict each other.
+    /// Builds an index from the entries of an index file. Returns `None` if they are inconsistent.
     #[must_use]
     pub fn from_entries(entries: Vec<IndexEntry>, upto: Offset, end: u64) -> Option<Self> {
         let is_rising = entries
@@ -102,7 +106,7 @@ impl SparseIndex {
             .reserve(wanted.saturating_sub(self.entries.len()));
     }
 
-    /// Gives back what was reserved and not used: no group will be added.
+    /// Frees the unused capacity once the segment is sealed.
     pub fn end_growth(&mut self) {
         self.entries.shrink_to_fit();
     }
@@ -112,6 +116,7 @@ impl SparseIndex {
     /// # Panics
     /// If it does not follow the group before in the file.
     pub fn push(&mut self, group: IndexedGroup) {
+        debug_assert!(group.position < group.end, "a group takes space");
         assert!(
             group.position >= self.end,
             "groups follow each other in the file"
@@ -184,6 +189,10 @@ impl SparseIndex {
     fn block_at(&self, at: usize) -> Option<IndexBlock> {
         let entry = self.entries.get(at)?;
         let next = self.entries.get(at + 1);
+        debug_assert!(
+            entry.position < next.map_or(self.end, |next| next.position),
+            "a block is never empty"
+        );
         Some(IndexBlock {
             base: entry.base,
             upto: next.map_or(self.upto, |next| next.base),
@@ -195,7 +204,7 @@ impl SparseIndex {
 
     fn thin(&mut self) {
         self.spacing *= 2;
-        // Asked of every entry but the first: every second one becomes part of the one before it.
+        // The closure sees every entry but the first, and merges every second one into its predecessor.
         let mut is_second = false;
         self.entries.dedup_by(|entry, before| {
             is_second = !is_second;
@@ -204,6 +213,10 @@ impl SparseIndex {
             }
             is_second
         });
+        assert!(
+            self.entries.len() <= INDEX_ENTRIES_MAX / 2 + 1,
+            "thinning halves the index"
+        );
     }
 }
 

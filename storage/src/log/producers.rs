@@ -4,7 +4,7 @@
 //! Never: assigns offsets; decides durability.
 //! Invariants: `admit` changes nothing; at most `PRODUCERS_PER_PARTITION_MAX` producers; the table is a
 //! function of the batches in the log and of explicit expiry.
-//! Source: kafka.md 3.7 and 4.9, KIP-98, KIP-360.
+//! Source: docs/design/kafka.md#producer-state, docs/design/kafka.md#idempotence, KIP-98, KIP-360.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ pub struct StoredBatch {
     pub log_append_time: Option<i64>,
 }
 
-/// What is known of one producer.
+/// The state of one producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerState {
     /// Its newest epoch.
@@ -73,7 +73,7 @@ impl ProducerState {
         self.batches.get(..self.batch_count).unwrap_or(&[])
     }
 
-    /// Remembers a batch as the newest and forgets the sixth.
+    /// Adds the newest batch, and drops the oldest if five are stored.
     pub fn push(&mut self, batch: StoredBatch) {
         if self.batch_count == PRODUCER_BATCHES_MAX {
             self.batches.rotate_left(1);
@@ -108,7 +108,7 @@ impl ProducerState {
                 BatchSequence::new(newest.last_sequence).wrapping_add(1),
                 first,
             ),
-            // A marker began this epoch: its first batch comes first.
+            // A marker began this epoch, so the first batch must have sequence 0.
             None => follows(BatchSequence::new(0), first),
         }
     }
@@ -132,7 +132,7 @@ fn follows(expected: BatchSequence, got: BatchSequence) -> Admit {
 /// Every producer of one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProducerTable {
-    // Producer ids come from clients, so a map whose shape an attacker cannot choose.
+    // Clients choose producer ids, so a hash map could be attacked with collisions.
     producers: BTreeMap<ProducerId, ProducerState>,
     transactions: Transactions,
 }
@@ -142,9 +142,11 @@ impl ProducerTable {
     #[must_use]
     pub fn admit(&self, now_ms: i64, info: &BatchInfo) -> Admit {
         let Some(producer) = info.producer else {
+            // The producer is not idempotent.
             return Admit::Fresh;
         };
         let Some(first) = producer.base_sequence else {
+            // A transaction marker has no sequence.
             return Admit::Fresh;
         };
         match self.producers.get(&producer.id) {
@@ -157,7 +159,7 @@ impl ProducerTable {
         }
     }
 
-    /// Remembers a batch that was appended at `base_offset`; `marker` is what it says if it ends a transaction.
+    /// Records a batch that was appended at `base_offset`. `marker` is set if the batch ends a transaction.
     pub fn record(
         &mut self,
         now_ms: i64,
@@ -165,6 +167,7 @@ impl ProducerTable {
         marker: Option<Marker>,
     ) {
         let Some(producer) = info.producer else {
+            // The producer is not idempotent.
             return;
         };
         let is_known = self.producers.contains_key(&producer.id);
@@ -192,8 +195,13 @@ impl ProducerTable {
             self.transactions.begin(base_offset);
         }
         let Some(first) = producer.base_sequence else {
+            // A transaction marker has no sequence.
             return;
         };
+        debug_assert!(
+            state.epoch == producer.epoch,
+            "sequences are remembered per epoch"
+        );
         state.push(StoredBatch {
             first_sequence: first.get(),
             last_sequence: first.wrapping_add(info.last_offset_delta).get(),
@@ -213,7 +221,7 @@ impl ProducerTable {
         }
     }
 
-    /// What is known of one producer.
+    /// The state of one producer.
     #[must_use]
     pub fn get(&self, id: ProducerId) -> Option<&ProducerState> {
         self.producers.get(&id)
@@ -252,8 +260,13 @@ impl ProducerTable {
         self.producers.is_empty() && self.transactions.is_empty()
     }
 
-    /// Forgets the longest idle ones; never one with an open transaction, whose marker would end nothing then.
+    /// Evicts the producers that have been idle longest. A producer with an open transaction stays, so that its marker can
+    /// end it.
     fn evict_least_recent(&mut self) {
+        assert!(
+            self.producers.len() >= PRODUCERS_PER_PARTITION_MAX,
+            "only a full table evicts"
+        );
         let idle = self.producers.values();
         let idle = idle.filter(|state| state.transaction.is_none());
         let mut ages: Vec<i64> = idle.map(|state| state.last_used_ms).collect();
@@ -270,6 +283,7 @@ impl ProducerTable {
             left -= usize::from(is_victim);
             !is_victim
         });
+        assert!(left == 0, "an eviction removes its whole share");
     }
 }
 

@@ -3,7 +3,7 @@
 //! Owns: [`SealedSegment`].
 //! Never: performs I/O.
 //! Invariants: the file is durable up to `valid_end` and is never written again (I2).
-//! Source: reliability.md 2.3.
+//! Source: docs/design/storage.md#invariants.
 
 use model::offset::{LeaderEpoch, Offset};
 
@@ -21,15 +21,14 @@ pub struct SealedSegment {
     pub base: Offset,
     /// First offset after it.
     pub upto: Offset,
-    /// Below it the segment is compacted; `None` if it was written record by record.
+    /// The offset up to which the segment is compacted, or `None` if it is not a result of compaction.
     pub clean_upto: Option<Offset>,
     /// Leader epoch of its first batch if it was scanned, else of its base offset.
     pub epoch: LeaderEpoch,
     /// File position after its last group; nothing beyond counts (I12).
     pub valid_end: u64,
-    /// End of the prepared zeros behind `valid_end`, to be given back by whoever goes on; `valid_end` if there are none,
-    /// or if something else follows directly. Of a segment that was sealed before this start only the first block
-    /// behind the seal was looked at: nothing behind a seal counts.
+    /// The end of the preallocated zeros after `valid_end`, which the store trims. It equals `valid_end` if no zeros
+    /// follow. For a segment sealed by an earlier start, recovery checks only the first block after the end.
     pub zeroed_upto: u64,
     /// Chain hash after its last batch.
     pub chain_after: u64,
@@ -39,6 +38,6 @@ pub struct SealedSegment {
     pub groups: u64,
     /// Wall clock at creation, ms.
     pub created_ms: i64,
-    /// Its index if the segment was scanned; otherwise the file beside it has one, perhaps.
+    /// The index, if the segment was scanned. Otherwise it is loaded on demand.
     pub index: Option<SparseIndex>,
 }

@@ -4,7 +4,7 @@
 //! Never: performs I/O.
 //! Invariants: I1: `position` only grows, so no block is written twice; only an active segment is written;
 //! `index` describes durable groups only.
-//! Source: reliability.md 2.2, 2.3.
+//! Source: docs/design/storage.md#layout, docs/design/storage.md#invariants.
 
 use model::offset::Offset;
 use model::time::Instant;
@@ -18,11 +18,11 @@ transitions! {
     pub enum SegmentPhase {
         /// The file is being created, with its header, and zeroed.
         Creating => [Registering],
-        /// Its manifest record is on the way (I5).
+        /// Its manifest record is in flight (I5).
         Registering => [Active],
         /// Groups may be written.
         Active => [Sealing],
-        /// No group will be added; some may be on the way.
+        /// No group will be added; some may be in flight.
         Sealing => [Sealed],
         /// Complete; never written again (I2).
         Sealed => [],
@@ -40,15 +40,14 @@ pub(crate) struct Segment {
     /// Open file, if it is open.
     pub(crate) file: Option<FileKey>,
     pub(crate) is_opening: bool,
-    /// Its file could not be opened lately; not tried again for reading before this.
+    /// After a failed open, reads do not try again before this instant.
     pub(crate) closed_until: Option<Instant>,
     pub(crate) is_extending: bool,
-    /// Whether the manifest durably says where it ends, so that what is behind may be cut off: cut before, it would look like a
-    /// file that was cut short.
+    /// Whether the seal is durable, so that the file may be trimmed. A file trimmed earlier would look truncated.
     pub(crate) is_end_known: bool,
     /// Zeroed length of the file.
     pub(crate) len: u64,
-    /// Where the next group goes.
+    /// The position of the next group.
     pub(crate) position: u64,
     /// Number of the next group.
     pub(crate) next_group: u64,
@@ -62,7 +61,7 @@ pub(crate) struct Segment {
     pub(crate) newest_group: u64,
     /// Bytes of the longest durable group.
     pub(crate) longest_group: u64,
-    /// Below it the segment is compacted; `None` if it was written record by record.
+    /// The offset up to which the segment is compacted, or `None` if it is not a result of compaction.
     pub(crate) clean_upto: Option<Offset>,
     /// Largest timestamp in it, ms; -1 if none.
     pub(crate) max_timestamp: i64,
@@ -84,8 +83,12 @@ impl Segment {
         self.base <= offset && offset < self.upto
     }
 
-    /// About how many of its bytes the records from `offset` on take.
+    /// Estimates the size of the records from `offset` on.
     pub(crate) fn bytes_from(&self, offset: Offset) -> u64 {
+        debug_assert!(
+            offset < self.upto,
+            "only segments after the offset are counted"
+        );
         if offset <= self.base {
             return self.end;
         }
@@ -106,13 +109,21 @@ impl Segment {
         self.phase == SegmentPhase::Active
     }
 
-    /// Whether only a journal witness tells that its newest group was durable.
+    /// Whether recovery needs a segment mark to know that the newest group was durable.
     pub(crate) fn wants_mark(&self) -> bool {
+        debug_assert!(
+            self.durable_groups <= self.next_group,
+            "only a written group becomes durable"
+        );
         !self.is_sealed() && self.durable_groups > 0
     }
 
     /// Whether its file could not be opened just now.
     pub(crate) fn is_out_of_reach(&self, now: Instant) -> bool {
+        debug_assert!(
+            self.file.is_none() || !self.is_opening,
+            "an open file is not opened again"
+        );
         self.file.is_none() && self.closed_until.is_some_and(|until| now < until)
     }
 

@@ -1,10 +1,10 @@
 //! Everything the running store knows of one log.
 //!
-//! Owns: offsets, routes to the device, tail, segments, holes of one partition.
+//! Owns: the offsets, routes, write buffer, segments and holes of one partition.
 //! Never: performs I/O; talks to the journal.
 //! Invariants: I4: `flushed_upto` grows without gaps; `segment_upto <= flushing_upto <= log_end`;
 //! `flushed_upto <= routed_upto <= log_end`.
-//! Source: reliability.md 1.4, 2.3.
+//! Source: docs/design/storage.md#write-path, docs/design/storage.md#invariants.
 
 use std::collections::VecDeque;
 
@@ -32,7 +32,7 @@ pub(crate) enum Via {
     Segment,
 }
 
-/// A range on its way to the device; it starts where the one before ends.
+/// A range of offsets in flight. It starts where the previous one ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RouteUpto {
     pub(crate) upto: Offset,
@@ -89,15 +89,15 @@ pub(crate) struct Log {
     pub(crate) partition: TopicPartition,
     pub(crate) config: LogConfig,
     pub(crate) log_start: Offset,
-    /// Where the log start goes once the manifest says so.
+    /// The requested log start. It takes effect when its manifest record is durable.
     pub(crate) log_start_wanted: Offset,
-    /// Below it everything is as durable as the configuration demands.
+    /// Offsets below this one are as durable as the configuration demands.
     pub(crate) stored_upto: Offset,
-    /// What readers may see, as the broker decided. Nothing above it is deleted.
+    /// The high watermark, set by the broker. Nothing above it is deleted.
     pub(crate) committed_upto: Offset,
     pub(crate) flushed_upto: Offset,
-    /// Durable without a gap in files of this process start; below `flushed_upto` only while batches of an
-    /// earlier start are written again.
+    /// Offsets below this one do not depend on journal files of earlier starts. It trails `flushed_upto` only while
+    /// recovered batches are written again.
     pub(crate) written_upto: Offset,
     pub(crate) log_end: Offset,
     pub(crate) epoch: LeaderEpoch,
@@ -106,34 +106,34 @@ pub(crate) struct Log {
     pub(crate) buffer: WriteBuffer,
     /// Chain hash at `log_end`.
     pub(crate) chain: u64,
-    /// Handed to the journal or a segment below this.
+    /// Offsets below this one are routed to the journal or a segment.
     pub(crate) routed_upto: Offset,
     pub(crate) routed_chain: u64,
     pub(crate) unrouted_bytes: usize,
-    /// In segment groups, durable or under way, below this.
+    /// Offsets below this one are in segment groups that are durable or in flight.
     pub(crate) flushing_upto: Offset,
     pub(crate) flushing_chain: u64,
     pub(crate) unflushed_bytes: usize,
-    /// Durable in segments below this.
+    /// Offsets below this one are durable in segments.
     pub(crate) segment_upto: Offset,
     /// Offsets below it are to be in segments as soon as possible.
     pub(crate) flush_target: Offset,
-    /// Since when the oldest batch waits for its segment.
+    /// The arrival time of the oldest unflushed batch.
     pub(crate) unflushed_since: Instant,
     pub(crate) routes: VecDeque<RouteUpto>,
     pub(crate) groups: VecDeque<GroupInFlight>,
     pub(crate) segments: VecDeque<Segment>,
-    /// Sealed segments whose files are gone; the manifest names them until the log start passes.
+    /// Sealed segments whose files are missing. The manifest names them until the log start passes them.
     pub(crate) missing: Vec<Segment>,
     pub(crate) journal_refs: VecDeque<JournalRef>,
-    /// Journal file that holds the newest witness of the active segment.
+    /// Journal file that holds the newest mark of the active segment.
     pub(crate) mark_file: Option<FileKey>,
     /// Producer snapshot that waits until everything it describes is durable.
     pub(crate) snapshot: Option<(Offset, Bytes)>,
     /// Offsets of the snapshots on the device, oldest first.
     pub(crate) snapshots: VecDeque<Offset>,
-    /// Manifest record that created it: until it is durable the journal may not use its id, or a crash
-    /// could give the id to another log while the journal still knows it (I13).
+    /// The manifest record that created the log. The journal must not use the id before that record is durable, or a crash
+    /// could assign the id to another log (I13).
     pub(crate) birth: u64,
     /// Manifest record that must be durable before anything of this log is acknowledged.
     pub(crate) gate: u64,
@@ -186,6 +186,14 @@ impl Log {
 
     /// Offsets and epoch as the broker sees them.
     pub(crate) fn bounds(&self) -> LogBounds {
+        debug_assert!(
+            self.stored_upto <= self.log_end,
+            "only appended records are stored"
+        );
+        debug_assert!(
+            self.flushed_upto <= self.stored_upto,
+            "a durable record counts as stored"
+        );
         LogBounds {
             log_start: self.log_start,
             stored_upto: self.stored_upto,
@@ -198,6 +206,10 @@ impl Log {
 
     /// How much it holds.
     pub(crate) fn extent(&self) -> LogExtent {
+        debug_assert!(
+            self.unflushed_bytes <= self.buffer.bytes(),
+            "unflushed batches are in the write buffer"
+        );
         let in_segments: u64 = self.segments.iter().map(|segment| segment.end).sum();
         let in_memory = u64::try_from(self.buffer.bytes()).unwrap_or(u64::MAX);
         let newest = self.buffer.newest().map(|batch| batch.max_timestamp);
@@ -209,8 +221,8 @@ impl Log {
         }
     }
 
-    /// About how many bytes the records from `offset` on take: to a block of the index where that is in memory, else by
-    /// their share of the segment.
+    /// Estimates the size of the records from `offset` on. It uses the index if that is in memory, and interpolates
+    /// otherwise.
     pub(crate) fn bytes_from(&self, offset: Offset) -> u64 {
         let newest_first = self.segments.iter().rev();
         let behind = newest_first.take_while(|segment| segment.upto > offset);
@@ -225,8 +237,9 @@ impl Log {
         written + u64::try_from(in_memory).unwrap_or(u64::MAX)
     }
 
-    /// Remembers that `[routed_upto, upto)` goes to the device this way.
+    /// Records the route of `[routed_upto, upto)`.
     pub(crate) fn push_route(&mut self, upto: Offset, via: Via) {
+        debug_assert!(upto <= self.log_end, "only appended records are routed");
         assert!(upto > self.routed_upto, "a route carries something");
         match self.routes.back_mut() {
             Some(newest) if newest.via == via => newest.upto = upto,
@@ -235,8 +248,8 @@ impl Log {
         self.routed_upto = upto;
     }
 
-    /// Raises `flushed_upto` over everything that is durable without a gap, given the journal's durable
-    /// sequence; true if `stored_upto` rose.
+    /// Raises `flushed_upto` over everything that is durable without a gap, given the journal's durable sequence. Returns
+    /// true if `stored_upto` rose.
     pub(crate) fn advance(&mut self, journal_durable: u64, manifest_durable: u64) -> bool {
         if self.gate > manifest_durable {
             return false;
@@ -254,13 +267,17 @@ impl Log {
             self.written_upto = route.upto;
             self.routes.pop_front();
         }
-        // A segment group may cover only a part of a route that is still on its way.
+        // A segment group may cover only a part of a route that is still in flight.
         self.written_upto = self.written_upto.max(segment_upto);
         self.flushed_upto = self.flushed_upto.max(self.written_upto);
+        debug_assert!(
+            self.written_upto <= self.routed_upto,
+            "only routed records become durable (I4)"
+        );
         self.raise_stored()
     }
 
-    /// Applies the durability rule; true if `stored_upto` rose.
+    /// Applies the durability rule. Returns true if `stored_upto` rose.
     pub(crate) fn raise_stored(&mut self) -> bool {
         let reached = match self.config.durability {
             Durability::Disk => self.flushed_upto,
@@ -271,8 +288,16 @@ impl Log {
         is_higher
     }
 
-    /// Whether one more segment group may be on its way: not behind one so long that a start would not look beyond it.
+    /// Whether another segment group may start. Recovery searches only a limited distance after a lost group, so no group
+    /// may follow a long one in flight.
     pub(crate) fn has_group_slot(&self) -> bool {
+        debug_assert!(
+            self.groups
+                .back()
+                .map_or(self.segment_upto, |group| group.upto)
+                == self.flushing_upto,
+            "the groups in flight end at the flush cursor"
+        );
         let is_short = |group: &GroupInFlight| {
             let segment = self.segment(group.segment);
             let longest = segment.map_or(0, |segment| segment.longest_group);
@@ -297,7 +322,7 @@ impl Log {
             .find(|segment| segment.key == key)
     }
 
-    /// The segment that groups go to, if it is ready.
+    /// The segment that receives groups, if it is ready.
     pub(crate) fn active(&self) -> Option<&Segment> {
         self.segments.back().filter(|segment| segment.is_active())
     }
@@ -311,7 +336,7 @@ impl Log {
         segment.contains(offset).then_some(segment)
     }
 
-    /// The hole that `offset` lies in.
+    /// The hole that contains `offset`.
     pub(crate) fn hole_at(&self, offset: Offset) -> Option<Hole> {
         self.holes
             .iter()
@@ -332,6 +357,10 @@ impl Log {
             .retain(|h| h.from < hole.from || h.upto > hole.upto);
         self.holes.push(hole);
         self.holes.sort_unstable_by_key(|hole| hole.from);
+        debug_assert!(
+            self.hole_at(hole.from).is_some(),
+            "readers find a recorded hole"
+        );
         true
     }
 

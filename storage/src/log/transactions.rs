@@ -1,10 +1,10 @@
 //! The transactions of one partition: which are open, which were aborted, and how far everything is decided.
 //!
-//! Owns: the first offset of every open transaction, the last stable offset, what readers of committed records must skip.
+//! Owns: the first offset of every open transaction, the last stable offset, and the aborted ranges.
 //! Never: decides an outcome; the markers in the log do.
-//! Invariants: a function of the batches in the log, of its start, and of what readers may see; a marker counts when readers
-//! may see it, not before.
-//! Source: kafka.md 3.7 and 4.10, KIP-98.
+//! Invariants: the state follows from the batches, the log start and the high watermark. A marker counts only below the
+//! high watermark.
+//! Source: docs/design/kafka.md#producer-state, docs/design/kafka.md#transactions, KIP-98.
 
 #[cfg(test)]
 mod tests;
@@ -19,13 +19,13 @@ use model::offset::Offset;
 /// A transaction whose records readers of committed data skip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Aborted {
-    /// Whose it was.
+    /// The producer.
     pub producer: ProducerId,
     /// Its first record.
     pub first: Offset,
     /// Its marker.
     pub marker: Offset,
-    /// Transactions that ended behind this one began here or later.
+    /// Transactions that ended after this one began here or later.
     pub decided: Offset,
 }
 
@@ -43,7 +43,7 @@ pub struct Transactions {
     open: BTreeSet<Offset>,
     /// Ended by markers that readers may not see yet, in their order.
     ended: VecDeque<Ended>,
-    /// In the order of their markers.
+    /// The aborted transactions are sorted by marker offset.
     aborted: VecDeque<Aborted>,
 }
 
@@ -73,8 +73,8 @@ impl Transactions {
         }
     }
 
-    /// Readers may see everything below `visible`.
-    pub fn settle(&mut self, visible: Offset) {
+    /// Completes the transactions whose markers are below the high watermark `visible`.
+    pub fn reveal_markers(&mut self, visible: Offset) {
         while self
             .ended
             .pop_front_if(|ended| ended.marker < visible)
@@ -90,7 +90,7 @@ impl Transactions {
         open.into_iter().chain(ended).min()
     }
 
-    /// Records below `log_start` are gone.
+    /// Forgets the aborted transactions that end below `log_start`.
     pub fn trim(&mut self, log_start: Offset) {
         while self
             .aborted
@@ -118,7 +118,7 @@ impl Transactions {
         found
     }
 
-    /// The one whose marker came last.
+    /// The most recently aborted transaction.
     #[must_use]
     pub fn newest_aborted(&self) -> Option<&Aborted> {
         self.aborted.back()
@@ -134,7 +134,7 @@ impl Transactions {
         self.aborted.push_back(aborted);
     }
 
-    /// Whether no further one may begin.
+    /// Whether new transactions must be refused.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.open.len() >= PRODUCERS_PER_PARTITION_MAX

@@ -1,10 +1,10 @@
-//! The newest batches of one partition, in memory until a segment holds them durably.
+//! The write buffer: the newest batches of one partition, kept in memory until a segment holds them durably.
 //!
 //! Owns: stamped batches as byte handles, in offset order.
 //! Never: decides when to write; looks inside a batch.
-//! Invariants: batches are contiguous in offsets; `bytes` is the sum of their lengths; `oldest_last` and `end` are those
-//! of the oldest and the newest while there are any.
-//! Source: reliability.md 2.2.
+//! Invariants: batches are contiguous in offsets, and `bytes` is their total length. `oldest_last` and `end` are valid
+//! while the buffer is not empty.
+//! Source: docs/design/storage.md#layout.
 
 use std::collections::VecDeque;
 
@@ -15,14 +15,13 @@ use crate::buffers::ReadBudget;
 use crate::buffers::arena::Gather;
 use crate::log::Records;
 
-/// Batches looked at one by one from the end.
+/// The number of newest batches that are checked before a binary search.
 const NEWEST_LOOKED_AT: usize = 4;
 
-/// Batches from which on a read copies small ones together: one copy is cheaper than sending thousands of
-/// pieces.
+/// A read joins small batches from this count on, because one copy is cheaper than sending many pieces.
 const GATHER_COUNT_MIN: usize = 8;
 
-/// Average size below which they are.
+/// A read joins batches only if their average size is below this.
 const GATHER_BELOW_BYTES: usize = 2 * 1024;
 
 /// One stamped batch.
@@ -42,14 +41,14 @@ pub(crate) struct BufferedBatch {
     pub(crate) bytes: Bytes,
 }
 
-/// What a reader asks for.
+/// The range and the budget of a read.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wanted {
     /// Offset in the first batch.
     pub(crate) from: Offset,
     /// Batches end below it.
     pub(crate) upto: Offset,
-    /// Bytes in all.
+    /// The total in bytes.
     pub(crate) budget: ReadBudget,
     /// Bytes that were found elsewhere.
     pub(crate) have: usize,
@@ -60,8 +59,8 @@ pub(crate) struct Wanted {
 pub(crate) struct WriteBuffer {
     batches: VecDeque<BufferedBatch>,
     bytes: usize,
-    /// Last offset of the oldest batch, and the one after the newest. They stand here because the batches of a log among
-    /// thousands are not in the processor's cache when the next one comes.
+    /// The last offset of the oldest batch, and the offset after the newest. These copies avoid a CPU cache miss when there
+    /// are thousands of logs.
     oldest_last: Offset,
     end: Offset,
 }
@@ -72,6 +71,7 @@ impl WriteBuffer {
     /// # Panics
     /// If it does not follow the one before: offsets of a log have no gaps here.
     pub(crate) fn push(&mut self, batch: BufferedBatch) {
+        debug_assert!(batch.base <= batch.last, "a batch has at least one offset");
         if self.batches.is_empty() {
             self.oldest_last = batch.last;
         } else {
@@ -82,7 +82,7 @@ impl WriteBuffer {
         self.batches.push_back(batch);
     }
 
-    /// Reads the newest batch's entry, beside which the next one is written.
+    /// Prefetches the newest entry, next to which the next append writes.
     pub(crate) fn touch_newest(&self) -> u64 {
         let newest = self.batches.back();
         newest.map_or(0, |newest| newest.base.get() ^ newest.chain_after)
@@ -90,6 +90,12 @@ impl WriteBuffer {
 
     /// The newest batch.
     pub(crate) fn newest(&self) -> Option<&BufferedBatch> {
+        debug_assert!(
+            self.batches
+                .back()
+                .is_none_or(|newest| newest.last.next() == self.end),
+            "the copy of the end offset is current"
+        );
         self.batches.back()
     }
 
@@ -116,9 +122,15 @@ impl WriteBuffer {
         self.batches.range(self.position(from)..)
     }
 
-    /// Index of the batch that contains `from`. Whoever routes asks for one of the newest and whoever flushes
-    /// for the oldest, so both ends are looked at before the rest is searched.
+    /// The index of the batch that contains `from`. The journal asks for the newest batches and a flush for the oldest, so
+    /// both ends are checked first.
     fn position(&self, from: Offset) -> usize {
+        debug_assert!(
+            self.batches
+                .front()
+                .is_none_or(|oldest| oldest.last == self.oldest_last),
+            "the copy of the oldest offset is current"
+        );
         if self.batches.is_empty() || self.oldest_last >= from {
             return 0;
         }
@@ -158,6 +170,10 @@ impl WriteBuffer {
             added += batch.bytes.len();
             count += 1;
         }
+        debug_assert!(
+            count <= 1 || have + added <= budget.bytes_max,
+            "only a single batch may exceed the budget"
+        );
         let batches = self.iter_from(from).take(count);
         if count >= GATHER_COUNT_MIN && added / count < GATHER_BELOW_BYTES {
             out.push(gather.copy(added, batches.map(|batch| &batch.bytes)));
@@ -167,12 +183,12 @@ impl WriteBuffer {
         added
     }
 
-    /// Batches below `upto`, which is a batch boundary.
+    /// The number of batches below `upto`, which is a batch boundary.
     pub(crate) fn count_below(&self, upto: Offset) -> usize {
         self.batches.partition_point(|batch| batch.last < upto)
     }
 
-    /// Removes every batch below `upto`, which is a batch boundary, oldest first.
+    /// Removes the oldest batch if it is below `upto`, which is a batch boundary.
     pub(crate) fn take_below(&mut self, upto: Offset) -> Option<BufferedBatch> {
         if self.oldest_last >= upto {
             return None;
@@ -182,6 +198,10 @@ impl WriteBuffer {
             self.oldest_last = oldest.last;
         }
         self.bytes -= batch.bytes.len();
+        debug_assert!(
+            !self.batches.is_empty() || self.bytes == 0,
+            "an empty write buffer counts no bytes"
+        );
         Some(batch)
     }
 }

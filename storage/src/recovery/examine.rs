@@ -1,9 +1,9 @@
-//! Reading everything a start or a check decides from, before anything is changed.
+//! The read-only phase of recovery and of the offline check.
 //!
 //! Owns: the order in which manifest, journals and segments are read.
 //! Never: changes a file, so a crash meanwhile changes nothing either.
 //! Invariants: a manifest that lost records is noticed here, or not at all.
-//! Source: reliability.md 2.5 steps 4 to 7.
+//! Source: docs/design/recovery.md#steps (steps 4 to 7).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -29,15 +29,15 @@ use crate::format::layout::segment_path;
 use crate::format::segment::{FIRST_GROUP_POSITION, reach};
 use crate::ids::LogId;
 
-/// What is said of a log whose open segment was cut or is gone.
-const CUT_SHORT: &str =
+/// The finding for a log whose open segment is truncated or missing.
+const TRUNCATED: &str =
     "its open segment was cut, and nothing tells which offsets this log gave out in it";
 
-/// Logs whose open segments are asked for ahead, so that the device works while one is checked.
+/// The number of logs whose open segments are prefetched, so that the device stays busy.
 const LOGS_AHEAD: usize = 16;
 
-/// Bytes of each of them at most.
-const EXPECTED_BYTES: u64 = 2 * PIECE_BYTES as u64;
+/// The maximum prefetch per segment.
+const PREFETCH_BYTES: u64 = 2 * PIECE_BYTES as u64;
 
 /// How a directory is read.
 #[derive(Clone, Copy, Debug)]
@@ -45,14 +45,14 @@ pub(crate) struct Reading {
     pub(crate) shard: ShardId,
     /// Wall clock, ms.
     pub(crate) now_ms: i64,
-    /// `Checksum` reads everything, `Header` what a start needs.
+    /// `Checksum` reads everything. `Header` reads only the parts that a start needs.
     pub(crate) depth: BatchDepth,
 }
 
-/// What one core holds.
+/// The contents of one core's files.
 #[derive(Debug, Default)]
 pub(crate) struct Examined {
-    /// With the adopted journals.
+    /// The manifest state, including adopted journal files.
     pub(crate) state: ManifestState,
     pub(crate) orphan_journals: OrphanJournals,
     pub(crate) journals: JournalScan,
@@ -61,7 +61,7 @@ pub(crate) struct Examined {
     pub(crate) findings: Findings,
     /// Whether journals were not read because the last stop was orderly.
     pub(crate) is_clean: bool,
-    /// Why nothing may be changed.
+    /// The reason to refuse the start, if there is one.
     pub(crate) refusal: Option<RecoverError>,
 }
 
@@ -89,16 +89,20 @@ pub(crate) fn examine<D: Disk>(
         examined.read(disk, reading, (ending.journal, &distrusted))?;
         let refuted = examined.refuted();
         if !refuted.is_empty() {
-            // Their producers come from the log alone, which may be read for the first time then.
+            // Start again without these snapshots. Their producers are rebuilt from the log alone.
+            assert!(
+                refuted.iter().all(|id| !distrusted.contains(id)),
+                "each snapshot is refuted once, so the loop ends"
+            );
             distrusted.extend(refuted);
             continue;
         }
         let files = (reading.shard, &orphan_journals, ending.at);
-        let Some(sign) = lost_records::look(disk, files, &examined)? else {
+        let Some(sign) = lost_records::find_sign(disk, files, &examined)? else {
             examined.orphan_journals = orphan_journals;
             return Ok(examined);
         };
-        // A torn end may have held the record of this very journal; anything else may be missing, too.
+        // A torn end explains a lost record of this journal. After a clean end, any other record may be lost too.
         match sign.lineage.filter(|_| ending.is_torn) {
             Some(lineage) => orphan_journals.adopt_lineage((reading.shard, lineage), &mut found),
             None => {
@@ -111,34 +115,38 @@ pub(crate) fn examine<D: Disk>(
     }
 }
 
-fn is_all_sealed(state: &ManifestState) -> bool {
+pub(super) fn is_all_sealed(state: &ManifestState) -> bool {
     state
         .logs
         .values()
         .all(|log| log.segments.iter().all(|segment| segment.seal.is_some()))
 }
 
-/// Tells of the segment that is read because it was open at the stop.
-fn expect_open<D: Disk>(disk: &D, log: &LogState, marks: &BTreeMap<Uid, SegDurableEntry>) {
+/// Prefetches the segments of a log that were open at the stop.
+fn prefetch_open_segments<D: Disk>(
+    disk: &D,
+    log: &LogState,
+    marks: &BTreeMap<Uid, SegDurableEntry>,
+) {
     for segment in log.segments.iter().filter(|segment| segment.seal.is_none()) {
         let mark = marks.get(&segment.uid).and_then(|entry| entry.place);
         let path = segment_path(log.tp, segment.base, &segment.uid);
         match mark.filter(|place| !place.has_producers) {
-            Some(place) => disk.prefetch(&path, &[0..FIRST_GROUP_POSITION, expected_from(&place)]),
-            None => disk.prefetch(&path, slice::from_ref(&(0..EXPECTED_BYTES))),
+            Some(place) => disk.prefetch(&path, &[0..FIRST_GROUP_POSITION, prefetch_range(&place)]),
+            None => disk.prefetch(&path, slice::from_ref(&(0..PREFETCH_BYTES))),
         }
     }
 }
 
-/// What is read from a witnessed group on, if it is the last and the longest.
-fn expected_from(place: &GroupPlace) -> Range<u64> {
+/// The range that recovery reads if the marked group is the last and the longest.
+fn prefetch_range(place: &GroupPlace) -> Range<u64> {
     let longest = u64::from(place.longest);
     let upto = place.position.saturating_add(longest + reach(longest));
-    place.position..upto.min(place.position.saturating_add(EXPECTED_BYTES))
+    place.position..upto.min(place.position.saturating_add(PREFETCH_BYTES))
 }
 
 impl Examined {
-    /// Logs whose newest snapshot is not of their history.
+    /// The logs whose newest snapshot does not match their chain hash.
     fn refuted(&self) -> Vec<LogId> {
         let is_refuted = |(id, scan): (&LogId, &LogScan)| {
             let replay = self.replays.get(id)?;
@@ -156,6 +164,7 @@ impl Examined {
         reading: Reading,
         (journal, distrusted): (CrossMark, &BTreeSet<LogId>),
     ) -> Result<(), RecoverError> {
+        assert!(self.scans.is_empty(), "each attempt starts from scratch");
         if !self.is_clean {
             let known = (&self.state, journal);
             self.journals = JournalScan::run(disk, reading.shard, known, &mut self.findings)?;
@@ -170,12 +179,12 @@ impl Examined {
         ahead
             .by_ref()
             .take(LOGS_AHEAD)
-            .for_each(|log| expect_open(disk, log, &self.journals.marks));
+            .for_each(|log| prefetch_open_segments(disk, log, &self.journals.marks));
         for (id, log) in &self.state.logs {
             ahead
                 .next()
                 .into_iter()
-                .for_each(|log| expect_open(disk, log, &self.journals.marks));
+                .for_each(|log| prefetch_open_segments(disk, log, &self.journals.marks));
             let scan = LogScan::run(disk, (*id, log), with, &mut self.findings)?;
             self.scans.insert(*id, scan);
         }
@@ -183,13 +192,17 @@ impl Examined {
             let chains = std::mem::take(&mut scan.chains);
             let end = (scan.end, scan.chain);
             let mut replay = LogReplay::new(scan.state.tp, end, scan.state.holes.clone(), chains);
-            replay.is_cut_short = scan.cut_short.is_some();
+            replay.is_truncated = scan.truncated.is_some();
             self.replays.insert(*id, replay);
         }
+        assert!(
+            self.replays.len() == self.state.logs.len(),
+            "every log takes part in the replay"
+        );
         journal_replay::replay(disk, &self.journals, &mut self.replays, &mut self.findings)?;
         for (id, scan) in &self.scans {
-            if let (Some(path), Some(replay)) = (&scan.cut_short, self.replays.get_mut(id)) {
-                replay.lose_end(LostEnd::Newest, (path, CUT_SHORT), &mut self.findings);
+            if let (Some(path), Some(replay)) = (&scan.truncated, self.replays.get_mut(id)) {
+                replay.lose_end(LostEnd::Newest, (path, TRUNCATED), &mut self.findings);
             }
         }
         for (id, replay) in &mut self.replays {
@@ -197,7 +210,7 @@ impl Examined {
                 replay.drop_stale(&log.epochs);
             }
         }
-        // Nobody knows what a write that was cut off held, unless its table is left.
+        // A torn journal group may have held batches of any log.
         if self
             .journals
             .lineages

@@ -3,7 +3,7 @@
 //! Owns: [`RecoverError`].
 //! Never: covers damage that a start survives; that is a finding.
 //! Invariants: names the file, so that an operator knows where to look.
-//! Source: reliability.md 2.5, 2.6.
+//! Source: docs/design/recovery.md#steps, docs/design/recovery.md#damage.
 
 use crate::disk::IoError;
 use crate::format::FormatError;
@@ -16,7 +16,7 @@ pub enum RecoverError {
     Io {
         /// Path.
         file: String,
-        /// What the device said.
+        /// The device's error.
         source: IoError,
     },
     /// A newer build wrote this file.
@@ -34,9 +34,9 @@ pub enum RecoverError {
     Damaged {
         /// Path.
         file: String,
-        /// Where.
+        /// The position in the file.
         position: u64,
-        /// What is wrong.
+        /// The problem.
         what: String,
     },
 }

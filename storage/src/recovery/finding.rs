@@ -1,14 +1,14 @@
-//! What is wrong with a data directory, said so that an operator can act on it.
+//! Problems in a data directory, described so that an operator can act on them.
 //!
 //! Owns: [`Finding`], [`Severity`].
-//! Never: decides what is done about it.
+//! Never: decides on a remedy.
 //! Invariants: at most [`FINDINGS_MAX`] are kept of one run; the worst severity survives the bound.
-//! Source: reliability.md 2.4, 2.6.
+//! Source: docs/design/recovery.md#verdicts, docs/design/recovery.md#damage.
 
 use model::ids::TopicPartition;
 use model::offset::Offset;
 
-/// Findings kept of one run; a wrecked disk must not exhaust the memory as well.
+/// The maximum number of findings kept, so that a ruined disk cannot exhaust memory.
 pub const FINDINGS_MAX: usize = 10_000;
 
 /// How bad a finding is.
@@ -16,7 +16,7 @@ pub const FINDINGS_MAX: usize = 10_000;
 pub enum Severity {
     /// Worth knowing; nothing is lost or wrong.
     Note,
-    /// The next start puts it right without losing anything that was acknowledged.
+    /// The next start repairs it without losing acknowledged data.
     Repairable,
     /// Acknowledged data is lost or cannot be read.
     Damage,
@@ -35,9 +35,9 @@ pub struct Finding {
     pub offset: Option<Offset>,
     /// Partition concerned.
     pub partition: Option<TopicPartition>,
-    /// Records concerned, where that can be told.
+    /// The number of affected records, if it is known.
     pub records: Option<u64>,
-    /// What is wrong, in lower case without a full stop.
+    /// The problem, in lower case and without a full stop.
     pub what: String,
 }
 
@@ -56,21 +56,21 @@ impl Finding {
         }
     }
 
-    /// With the position in the file.
+    /// Adds the position in the file.
     #[must_use]
     pub fn at(mut self, position: u64) -> Self {
         self.position = Some(position);
         self
     }
 
-    /// With the partition.
+    /// Adds the partition.
     #[must_use]
     pub fn of(mut self, partition: TopicPartition) -> Self {
         self.partition = Some(partition);
         self
     }
 
-    /// With the record offsets concerned.
+    /// Adds the affected offsets.
     #[must_use]
     pub fn offsets(mut self, from: Offset, upto: Offset) -> Self {
         self.offset = Some(from);
@@ -98,7 +98,7 @@ impl Findings {
         }
     }
 
-    /// Adds those of another run behind these.
+    /// Appends the findings of another run.
     pub(crate) fn append(&mut self, others: Self) {
         let (dropped, worst) = (others.dropped, others.worst);
         others
@@ -111,11 +111,21 @@ impl Findings {
 
     /// The worst severity seen.
     pub(crate) fn worst(&self) -> Option<Severity> {
+        debug_assert!(
+            self.kept
+                .iter()
+                .all(|finding| Some(finding.severity) <= self.worst),
+            "the verdict reflects every finding"
+        );
         self.worst
     }
 
     /// The findings and how many were dropped.
     pub(crate) fn finish(self) -> (Vec<Finding>, u64) {
+        assert!(
+            self.dropped == 0 || self.kept.len() == FINDINGS_MAX,
+            "findings are dropped only at the bound"
+        );
         (self.kept, self.dropped)
     }
 }

@@ -3,7 +3,7 @@
 //! Owns: [`Holes`].
 //! Never: knows why an offset cannot be read.
 //! Invariants: ranges are not empty, sorted, and neither overlap nor touch.
-//! Source: reliability.md 2.6.
+//! Source: docs/design/recovery.md#damage.
 
 use std::ops::Range;
 
@@ -32,6 +32,11 @@ impl Holes {
         });
         let at = self.ranges.partition_point(|range| range.start < start);
         self.ranges.insert(at, start..end);
+        debug_assert!(
+            self.ranges.is_sorted_by(|a, b| a.end < b.start),
+            "ranges are sorted and do not touch"
+        );
+        debug_assert!(self.covers(from, upto), "merging loses no offset");
         true
     }
 
@@ -51,6 +56,7 @@ impl Holes {
             );
         }
         self.ranges = left;
+        debug_assert!(!self.touches(from, upto), "no removed offset remains");
     }
 
     /// Whether every offset of a range is in the set.

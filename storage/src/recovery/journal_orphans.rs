@@ -2,10 +2,10 @@
 //!
 //! Owns: telling a file that was never or is no longer needed from one whose record was lost.
 //! Never: removes one.
-//! Invariants: groups are written only after the manifest was told of their file. So a file that holds one
-//! and continues a lineage of the manifest lost its record and is adopted; one of an unknown lineage is never
-//! called unused: it is adopted if the manifest's end is torn and it goes on where a log ends.
-//! Source: reliability.md 2.3 I5, I6, 2.4.
+//! Invariants: a file gets groups only after the manifest names it. An orphan that continues a known lineage has therefore
+//! lost its record, and is adopted. An orphan of an unknown lineage is kept. It is adopted if the manifest's end is torn
+//! and it continues a log.
+//! Source: docs/design/storage.md#invariants (I5, I6), docs/design/recovery.md#verdicts.
 
 use model::ids::ShardId;
 use model::limits::BLOCK_BYTES;
@@ -21,35 +21,35 @@ use crate::format::journal::JournalHeader;
 use crate::format::layout::{journal_dir, journal_path, parse_journal};
 use crate::format::manifest::Record;
 
-/// Blocks of a file in which a group is looked for: a spare is all zeros, and rot takes few blocks at once.
+/// The number of blocks searched for a group. A new spare is all zeros, and corruption destroys few blocks at once.
 const PROBED_BLOCKS: u64 = 64;
 
-/// Files beside those that the manifest names.
+/// The journal files that the manifest does not name.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OrphanJournals {
     /// Files whose record was lost.
     adopted: Vec<JournalState>,
     /// Files that nothing needs.
     pub(crate) unused: Vec<String>,
-    /// Files that hold groups of a lineage nobody knows; left alone.
+    /// Files with groups of an unknown lineage. They are left alone.
     pub(crate) unknown: Vec<JournalState>,
-    /// Unused files without header that hold groups: of their past, or of a file whose record was lost. Only what they
-    /// say of the manifest tells.
+    /// Unused files with groups but no header. Only their cross marks show whether the groups are old or the file's record
+    /// was lost.
     pub(crate) headless: Vec<JournalState>,
 }
 
-/// What a file turns out to be.
+/// The kind of an orphan.
 enum OrphanJournal {
     Unused,
-    /// It has no header, and a group of this lineage.
+    /// The file has no header but holds a group of this lineage.
     Headless(Uid),
-    /// It goes on after the last known file of its lineage.
+    /// The file follows the last known file of its lineage.
     Continuation(JournalHeader),
-    /// It holds a group of a lineage that the manifest does not name.
+    /// The file holds a group of a lineage that the manifest does not name.
     Unknown(JournalHeader),
 }
 
-/// Looks at every journal file that the manifest does not name.
+/// Classifies every journal file that the manifest does not name.
 pub(crate) fn find_orphan_journals<D: Disk>(
     disk: &D,
     shard: ShardId,
@@ -60,6 +60,7 @@ pub(crate) fn find_orphan_journals<D: Disk>(
     let mut orphan_journals = OrphanJournals::default();
     for entry in disk.list(&dir).in_file(&dir)? {
         let Some(uid) = parse_journal(&entry.name) else {
+            // Other files in the directory are not ours.
             continue;
         };
         if state.journals.iter().any(|journal| journal.file == uid) {
@@ -67,9 +68,9 @@ pub(crate) fn find_orphan_journals<D: Disk>(
         }
         let path = journal_path(shard, &uid);
         let is_ours = |header: &JournalHeader| (header.file, header.shard) == (uid, shard);
-        match judge(disk, &path, state).in_file(&path)? {
+        match classify_orphan(disk, &path, state).in_file(&path)? {
             OrphanJournal::Continuation(header) if is_ours(&header) => {
-                orphan_journals.adopt(&path, state_of(&header), findings);
+                orphan_journals.adopt_file(&path, state_of(&header), findings);
             }
             OrphanJournal::Unknown(header) if is_ours(&header) => {
                 orphan_journals.unknown.push(state_of(&header))
@@ -87,6 +88,12 @@ pub(crate) fn find_orphan_journals<D: Disk>(
             }
         }
     }
+    debug_assert!(
+        state.journals.iter().all(|named| !orphan_journals
+            .unused
+            .contains(&journal_path(shard, &named.file))),
+        "a named file is never removed (I6)"
+    );
     Ok(orphan_journals)
 }
 
@@ -99,7 +106,7 @@ fn state_of(header: &JournalHeader) -> JournalState {
 }
 
 impl OrphanJournals {
-    fn adopt(&mut self, path: &str, journal: JournalState, findings: &mut Findings) {
+    fn adopt_file(&mut self, path: &str, journal: JournalState, findings: &mut Findings) {
         let what = "the manifest lost the record of this journal file; it is replayed";
         findings.push(Finding::new(Severity::Damage, path, what));
         self.adopted.push(journal);
@@ -107,16 +114,22 @@ impl OrphanJournals {
             .sort_by_key(|journal| (journal.lineage, journal.number));
     }
 
-    /// Adopts every file of a lineage that nobody knew.
+    /// Adopts every file of an unknown lineage.
     pub(crate) fn adopt_lineage(
         &mut self,
         (shard, lineage): (ShardId, Uid),
         findings: &mut Findings,
     ) {
+        assert!(
+            self.unknown
+                .iter()
+                .any(|journal| journal.lineage == lineage),
+            "each adoption makes progress, so `examine` ends"
+        );
         let unknown = std::mem::take(&mut self.unknown);
         for journal in unknown {
             if journal.lineage == lineage {
-                self.adopt(&journal_path(shard, &journal.file), journal, findings);
+                self.adopt_file(&journal_path(shard, &journal.file), journal, findings);
             } else {
                 self.unknown.push(journal);
             }
@@ -136,24 +149,30 @@ impl OrphanJournals {
     }
 }
 
-/// Where a manifest ends.
+/// The end of a manifest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ManifestEnd {
     /// Whether it may have lost its newest records.
     pub(crate) is_torn: bool,
     /// Generation and newest sequence.
     pub(crate) at: CrossMark,
-    /// What its newest group says of the journal.
+    /// The cross mark in the newest group.
     pub(crate) journal: CrossMark,
 }
 
-fn judge<D: Disk>(disk: &D, path: &str, state: &ManifestState) -> Result<OrphanJournal, IoError> {
+fn classify_orphan<D: Disk>(
+    disk: &D,
+    path: &str,
+    state: &ManifestState,
+) -> Result<OrphanJournal, IoError> {
     let block = readable(disk, path, 0)?;
     let header = block.and_then(|block| JournalHeader::decode(&block).ok());
     let Some(group) = find_group(disk, path, header.as_ref())? else {
+        // The file is a spare that never got a group.
         return Ok(OrphanJournal::Unused);
     };
     let Some(header) = header else {
+        // The header is torn, corrupt or unreadable.
         return Ok(OrphanJournal::Headless(group.lineage));
     };
     let known = state
@@ -167,8 +186,8 @@ fn judge<D: Disk>(disk: &D, path: &str, state: &ManifestState) -> Result<OrphanJ
     })
 }
 
-/// A group that was written after the header, or any if there is none. A first group of the file's past says that none
-/// was; one that cannot be read says nothing, and the blocks behind it are looked at.
+/// Finds a group written after the header, or any group if there is no header. An old first group proves that there is
+/// none. An invalid first block proves nothing, so the search continues.
 fn find_group<D: Disk>(
     disk: &D,
     path: &str,
@@ -177,6 +196,7 @@ fn find_group<D: Disk>(
     for number in 0..PROBED_BLOCKS {
         let position = FIRST_GROUP + number * BLOCK_BYTES as u64;
         let Some(block) = readable(disk, path, position)? else {
+            // The block is unreadable, but a later one may hold a group.
             continue;
         };
         if block.len() < BLOCK_BYTES {
@@ -185,6 +205,7 @@ fn find_group<D: Disk>(
         let frame = Frame::peek(FrameKind::Journal, &block).ok();
         let here = position / BLOCK_BYTES as u64;
         let Some((frame, _)) = frame.filter(|(frame, _)| frame.block == here) else {
+            // No group starts in this block.
             continue;
         };
         let is_present = header
@@ -204,6 +225,10 @@ pub(crate) fn readable<D: Disk>(
     path: &str,
     position: u64,
 ) -> Result<Option<Vec<u8>>, IoError> {
+    debug_assert!(
+        position.is_multiple_of(BLOCK_BYTES as u64),
+        "a probe reads exactly one block"
+    );
     match disk.read(path, position, BLOCK_BYTES) {
         Ok(block) => Ok(Some(block)),
         Err(IoError::Device(_)) => Ok(None),

@@ -1,18 +1,19 @@
 //! Drives the second pass: reads the needed journal files again and hands entries to their logs.
 //!
-//! Owns: the order of replay; what can still be told from a damaged group, and of one that is gone.
+//! Owns: the order of replay, and the conclusions from corrupt and lost groups.
 //! Never: holds more than one group plus the tails.
-//! Invariants: lineages oldest first, groups by sequence; a damaged group's table is believed only where it
-//! agrees with the group's header and with the log it names; offsets that a lost group may have given out
-//! lie below the end of their log.
-//! Source: reliability.md 2.5 step 6, 2.6, docs/format.md (Ends).
+//! Invariants: lineages are replayed oldest first, and groups by sequence. The table of a corrupt group counts only where
+//! it agrees with its header and its log. A log ends above every offset that a lost group may have assigned.
+//! Source: docs/design/recovery.md#steps (step 6), docs/design/recovery.md#damage, docs/format.md#files (Ends).
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use model::invariant;
+
 use super::failure::{InFile, RecoverError};
 use super::finding::Findings;
-use super::journal_salvage::believed_entries;
+use super::journal_salvage::salvage_entries;
 use super::journal_scan::{JournalScan, Lineage};
 use super::journal_walk::{Met, WalkFrom, walk_file};
 use super::replay::{EntryPlace, LogReplay, LostEnd};
@@ -21,7 +22,7 @@ use crate::format::frame::{DecodedGroup, FRAME_BYTES, Frame};
 use crate::format::journal::{Entry, ends, entries};
 use crate::ids::LogId;
 
-/// What is said of a log whose newest appends may be lost.
+/// The finding for a log whose newest appends may be lost.
 const LOST: &str =
     "journal groups are lost, and nothing tells which offsets this log gave out in them";
 
@@ -41,7 +42,7 @@ pub(crate) fn replay<D: Disk>(
             index,
             is_newest: index + 1 == count,
             is_older_needed,
-            spoken_of: Vec::new(),
+            covered: Vec::new(),
             logs,
             findings,
         };
@@ -51,6 +52,7 @@ pub(crate) fn replay<D: Disk>(
         is_older_needed |= lost.is_some() || lineage.files.iter().any(|file| file.is_needed);
     }
     let Some(unknown) = unknown else {
+        // No group is lost, or Ends entries cover all lost groups.
         return Ok(());
     };
     let path = path_of(scan, unknown);
@@ -58,17 +60,17 @@ pub(crate) fn replay<D: Disk>(
         true => LostEnd::Newest,
         false => LostEnd::Older,
     };
-    // They may have held appends of any log that no group behind them goes on with.
+    // The lost groups may have held appends of any log that no later group continues.
     for log in logs.values_mut().filter(|log| log.seen < Some(unknown)) {
         log.lose_end(lost, (path, LOST), findings);
     }
     Ok(())
 }
 
-/// The file of a lineage that is gone, or the one in which a group of it was.
+/// The path of a lineage's missing file, or of the file that held group `seq`.
 fn path_of(scan: &JournalScan, (lineage, seq): (usize, u64)) -> &str {
     let Some(lineage) = scan.lineages.get(lineage) else {
-        return "journal";
+        invariant!("a loss belongs to a scanned lineage");
     };
     let mut files = lineage.files.iter().rev();
     let held = files.find(|file| file.first_seq <= seq);
@@ -80,17 +82,21 @@ struct Replayer<'r> {
     lineage: &'r Lineage,
     index: usize,
     is_newest: bool,
-    /// Whether an older lineage may say something that only this one refutes.
+    /// Whether an older lineage may hold entries that only this one overrides.
     is_older_needed: bool,
-    /// Sequences of groups of which a later one told which logs they touched.
-    spoken_of: Vec<Range<u64>>,
+    /// The groups that the Ends entry of a later group covers.
+    covered: Vec<Range<u64>>,
     logs: &'r mut BTreeMap<LogId, LogReplay>,
     findings: &'r mut Findings,
 }
 
 impl Replayer<'_> {
     fn run<D: Disk>(&mut self, disk: &D) -> Result<(), RecoverError> {
-        // What is lost matters to logs that no later group has, be it covered by segments or not.
+        assert!(
+            self.covered.is_empty(),
+            "Ends entries count only in their own lineage"
+        );
+        // After a loss every file matters: even an entry that segments cover proves that its log continued.
         let is_any_lost = self.lineage.is_file_lost || !self.lineage.damaged.is_empty();
         let is_all_needed = self.is_older_needed || is_any_lost;
         for file in self
@@ -107,10 +113,10 @@ impl Replayer<'_> {
             let path = file.path.as_str();
             walk_file(disk, path, from, |met| match met {
                 Met::Group { position, group } => {
-                    self.close_ends(&group, (path, position));
-                    // The first pass reported what cannot be split into entries.
+                    self.apply_ends(&group, (path, position));
+                    // The first pass has already reported a group whose entries cannot be decoded.
                     let found = entries(&group).unwrap_or_default();
-                    self.group(group.frame.seq, (path, position), found);
+                    self.replay_group(group.frame.seq, (path, position), found);
                 }
                 Met::Invalid {
                     position,
@@ -118,7 +124,7 @@ impl Replayer<'_> {
                     bytes,
                     ..
                 } => {
-                    self.salvage(&frame, (path, position), bytes);
+                    self.salvage_group(&frame, (path, position), bytes);
                 }
                 Met::Invalid { .. } | Met::Misplaced { .. } => {}
             })
@@ -132,72 +138,79 @@ impl Replayer<'_> {
         Ok(())
     }
 
-    /// Highest sequence that was durable, cannot be read, and of which nothing tells what it touched.
+    /// The highest lost group that no Ends entry covers.
     fn lost_upto(&self) -> Option<u64> {
         let ranges = self.lineage.damaged.iter();
-        let lost = ranges.filter_map(|range| self.unspoken(range)).max();
+        let lost = ranges.filter_map(|range| self.last_uncovered(range)).max();
         let file = self.lineage.is_file_lost.then_some(self.lineage.lost_upto);
         lost.max(file)
     }
 
-    /// The last of these groups that no later one speaks of.
-    fn unspoken(&self, range: &Range<u64>) -> Option<u64> {
+    /// The last group in `range` that no Ends entry covers.
+    fn last_uncovered(&self, range: &Range<u64>) -> Option<u64> {
         let mut end = range.end;
         while end > range.start {
             let newest = end - 1;
-            let speaks = self.spoken_of.iter().find(|said| said.contains(&newest));
-            match speaks {
-                Some(said) => end = said.start,
+            let covering = self.covered.iter().find(|range| range.contains(&newest));
+            match covering {
+                Some(range) => end = range.start,
                 None => return Some(newest),
             }
         }
         None
     }
 
-    /// If groups before this one are lost, logs go on behind the offsets that were given out in them.
-    fn close_ends(&mut self, group: &DecodedGroup<'_>, (path, position): (&str, u64)) {
+    /// Uses a group's Ends entry to move logs past the offsets that lost groups assigned.
+    fn apply_ends(&mut self, group: &DecodedGroup<'_>, (path, position): (&str, u64)) {
         let seq = group.frame.seq;
         if !self.lineage.counts(seq) {
             return;
         }
         let Ok(Some(ends)) = ends(group) else {
+            // The first group of a lineage has no Ends entry, and the first pass reports an invalid one.
             return;
         };
-        let said = ends.covers_from..seq;
-        let is_lost = |lost: &Range<u64>| lost.start < said.end && said.start < lost.end;
+        let range = ends.covers_from..seq;
+        let is_lost = |lost: &Range<u64>| lost.start < range.end && range.start < lost.end;
         if !self.lineage.damaged.iter().any(is_lost) {
             return;
         }
         let place = self.place(seq, path, position);
         for (id, end) in ends.logs {
             if let Some(log) = self.logs.get_mut(&id) {
-                log.reach(end, &place, self.findings);
+                log.lose_upto(end, &place, self.findings);
             }
         }
-        self.spoken_of.push(said);
+        self.covered.push(range);
     }
 
-    fn group(&mut self, seq: u64, (path, position): (&str, u64), found: Vec<Entry<'_>>) {
+    fn replay_group(&mut self, seq: u64, (path, position): (&str, u64), found: Vec<Entry<'_>>) {
         let counts = self.lineage.counts(seq);
         let place = self.place(seq, path, position);
         for entry in found {
             let Entry::Append(append, payload) = entry else {
+                // The first pass has collected the segment marks.
                 continue;
             };
             let Some(log) = self.logs.get_mut(&append.log) else {
+                // The log was deleted, or its creation never became durable.
                 continue;
             };
             if counts {
+                debug_assert!(
+                    log.seen.is_none_or(|(lineage, _)| lineage <= self.index),
+                    "lineages are replayed oldest first"
+                );
                 log.seen = Some((self.index, seq));
-                log.apply(&append, payload, &place, self.findings);
+                log.apply_entry(&append, payload, &place, self.findings);
             } else if self.is_newest && append.last >= log.end {
                 log.is_unverified = true;
             }
         }
     }
 
-    /// A group whose header is good and whose body is not.
-    fn salvage(&mut self, frame: &Frame, (path, position): (&str, u64), bytes: &[u8]) {
+    /// Replays the usable entries of a group with a valid header and an invalid body.
+    fn salvage_group(&mut self, frame: &Frame, (path, position): (&str, u64), bytes: &[u8]) {
         let is_lost = self
             .lineage
             .damaged
@@ -205,14 +218,17 @@ impl Replayer<'_> {
             .any(|range| range.contains(&frame.seq));
         let place = self.place(frame.seq, path, position);
         let body = bytes.get(FRAME_BYTES..).unwrap_or(&[]);
-        let believed = believed_entries(body, frame.count, frame.body_len);
-        for (append, payload) in believed {
+        let salvaged = salvage_entries(body, frame.count, frame.body_len);
+        for (append, payload) in salvaged {
             let Some(log) = self.logs.get_mut(&append.log) else {
+                // The log was deleted, or the id itself is corrupt.
                 continue;
             };
             match payload {
-                Some(payload) if is_lost => log.apply(&append, payload, &place, self.findings),
-                None if is_lost => log.lose(&append, &place, self.findings),
+                Some(payload) if is_lost => {
+                    log.apply_entry(&append, payload, &place, self.findings)
+                }
+                None if is_lost => log.lose_entry(&append, &place, self.findings),
                 Some(_) | None => log.is_unverified |= self.is_newest && append.last >= log.end,
             }
         }

@@ -1,9 +1,9 @@
-//! What can still be told from a journal group whose header is good and whose body is not.
+//! Salvaging entries from a journal group with a valid header and an invalid body.
 //!
 //! Owns: reading a table of entries without trusting it.
 //! Never: returns a payload that does not match its own checksum.
-//! Invariants: the lengths of all entries must give the body's length, or nothing is believed.
-//! Source: reliability.md 2.6.
+//! Invariants: the table is used only if its lengths add up to the body's length.
+//! Source: docs/design/recovery.md#damage.
 
 use model::limits::BATCH_RECORDS_MAX;
 use model::offset::{LeaderEpoch, Offset};
@@ -16,10 +16,10 @@ use model::wire::Reader;
 const WHAT: &str = "journal entry";
 
 /// An append, with its payload if that is intact.
-pub(crate) type Believed<'b> = (AppendEntry, Option<&'b [u8]>);
+pub(crate) type Salvaged<'b> = (AppendEntry, Option<&'b [u8]>);
 
 /// The appends of a damaged group, each with its payload if that is intact.
-pub(crate) fn believed_entries(body: &[u8], count: u32, body_len: u32) -> Vec<Believed<'_>> {
+pub(crate) fn salvage_entries(body: &[u8], count: u32, body_len: u32) -> Vec<Salvaged<'_>> {
     let count = count as usize;
     if count > ENTRIES_MAX {
         return Vec::new();
@@ -31,7 +31,11 @@ fn read_table(
     body: &[u8],
     count: usize,
     body_len: usize,
-) -> Result<Vec<Believed<'_>>, FormatError> {
+) -> Result<Vec<Salvaged<'_>>, FormatError> {
+    assert!(
+        count <= ENTRIES_MAX,
+        "a count is bounded before it sizes an allocation (I11)"
+    );
     let mut reader = Reader::new(body, WHAT);
     let mut table = Reader::new(reader.raw(count * ENTRY_BYTES)?, WHAT);
     let mut rows = Vec::with_capacity(count);
@@ -45,7 +49,7 @@ fn read_table(
         row.raw(3)?;
         let len = row.u32()? as usize;
         used = used.saturating_add(len);
-        // A file that was cut short has the table but not every payload.
+        // A truncated file may have the table but not every payload.
         let payload = reader.raw(len.min(reader.remaining()))?;
         if kind == 1
             && let Some(entry) = append(&mut row)?
@@ -55,7 +59,7 @@ fn read_table(
             found.push((entry, is_intact.then_some(payload)));
         }
     }
-    // If one length were wrong, every payload behind it would be misplaced.
+    // If one length were wrong, every payload after it would be misplaced.
     Ok(if used == body_len { found } else { Vec::new() })
 }
 

@@ -1,10 +1,11 @@
 //! First pass over the journals: which groups count.
 //!
-//! Owns: the verdict per lineage: witness, cut, damage; witnesses of segments; where entries start.
+//! Owns: the durability mark, the cut and the lost groups of each lineage; the segment marks; the offsets at which entries
+//! start.
 //! Never: keeps a payload.
-//! Invariants: a group at or below the witness is never cut; a group above the first invalid one that lies
-//! above the witness never counts.
-//! Source: reliability.md 2.4 (verdict table), 2.5 step 6.
+//! Invariants: a group at or below the durability mark is never cut. Above the mark, no group counts after the first
+//! invalid one.
+//! Source: docs/design/recovery.md#verdicts (verdict table), docs/design/recovery.md#steps (step 6).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -18,6 +19,7 @@ use super::finding::{Finding, Findings, Severity};
 use super::journal_walk::{FIRST_GROUP, Met, WalkFrom, walk_file};
 use super::manifest_state::{JournalState, ManifestState};
 use super::manifest_walk::{BLOCK, newer_in};
+use super::stream::Unreadable;
 use crate::disk::{Disk, IoError};
 use crate::format::frame::{CrossMark, Frame, FrameKind, lineage_tag};
 use crate::format::journal::{Entry, JournalHeader, SegDurableEntry, entries};
@@ -29,7 +31,7 @@ use crate::ids::LogId;
 /// of their segment.
 const POINTS_MAX: usize = 4 << 20;
 
-/// Logs that only journals know: told of this many.
+/// The maximum number of unknown logs that are reported.
 const UNKNOWN_LOGS_MAX: usize = 1_000;
 
 /// Groups written at once.
@@ -54,37 +56,37 @@ pub(crate) struct Lineage {
     pub(crate) mark: u64,
     /// First sequence that does not count.
     pub(crate) cut: Option<u64>,
-    /// Sequences at or below the witness that cannot be read.
+    /// Sequences at or below the mark that cannot be read.
     pub(crate) damaged: Vec<Range<u64>>,
-    /// Whether a registered file is gone, so that nobody knows what is missing.
+    /// Whether a registered file is missing or holds nothing valid.
     pub(crate) is_file_lost: bool,
     /// The last such file.
     pub(crate) lost_file: Option<String>,
-    /// Highest sequence that such a file may have held; 0 if none is gone.
+    /// The highest sequence that such a file may have held, or 0.
     pub(crate) lost_upto: u64,
-    /// Where bytes at the end are no group.
+    /// The position of invalid bytes at the end.
     pub(crate) torn_at: Option<u64>,
     /// Highest valid sequence.
     pub(crate) newest: u64,
     /// Missing sequences, with file index and position where the first should start.
     gaps: Vec<Gap>,
-    /// Those behind the last valid group that a header without its body tells of.
+    /// The sequences after the last valid group that a valid header proves were written.
     headed: Option<Gap>,
-    /// First sequence that may have been behind the end of a file that was cut, until a later file bounds it.
-    cut_off: Option<u64>,
+    /// The first sequence that a truncated file may have lost, until a later file bounds the loss.
+    truncated_from: Option<u64>,
 }
 
 /// Missing sequences, with file index and position where the first should start.
 type Gap = (Range<u64>, usize, u64);
 
-/// What the first pass found.
+/// The result of the first pass.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct JournalScan {
     /// Oldest first.
     pub(crate) lineages: Vec<Lineage>,
-    /// Newest witness per segment.
+    /// Newest mark per segment.
     pub(crate) marks: BTreeMap<Uid, SegDurableEntry>,
-    /// Offsets at which entries that sealed segments do not cover start or end, per log.
+    /// For each log, the start and end offsets of the entries beyond its sealed segments.
     pub(crate) points: BTreeMap<LogId, BTreeSet<Offset>>,
     point_count: usize,
     /// Logs that only journals know.
@@ -93,13 +95,13 @@ pub(crate) struct JournalScan {
     pub(crate) next_log: u64,
     /// Valid groups.
     pub(crate) groups: u64,
-    /// The most that a group says of the manifest.
-    pub(crate) claim: Option<Claim>,
+    /// The highest cross mark in any group.
+    pub(crate) cross_mark: Option<FoundCrossMark>,
 }
 
-/// What a journal group says of the manifest.
+/// A cross mark in a journal group, and its location.
 #[derive(Clone, Debug)]
-pub(crate) struct Claim {
+pub(crate) struct FoundCrossMark {
     pub(crate) file: String,
     pub(crate) position: u64,
     /// Generation and durable sequence.
@@ -117,22 +119,26 @@ impl Lineage {
         self.is_file_lost || self.damaged.iter().any(|range| range.start < seq)
     }
 
-    /// What was in the lost files lies before the file that starts with `first_seq`.
+    /// Bounds earlier losses by the file that starts with `first_seq`.
     fn end_lost_file(&mut self, first_seq: u64) {
+        debug_assert!(
+            self.is_file_lost || self.lost_upto == 0,
+            "only a lost file needs a bound"
+        );
         if self.lost_upto == u64::MAX {
             self.lost_upto = first_seq.saturating_sub(1);
         }
-        self.lose_cut_off(first_seq);
+        self.lose_truncated(first_seq);
     }
 
-    fn lose_cut_off(&mut self, upto: u64) {
-        let from = self.cut_off.take();
+    fn lose_truncated(&mut self, upto: u64) {
+        let from = self.truncated_from.take();
         self.damaged
             .extend(from.filter(|from| *from < upto).map(|from| from..upto));
     }
 
-    /// The manifest may know groups behind those that are there.
-    fn miss_known(&mut self, known: CrossMark, last: Option<FileEnd>) {
+    /// Applies the manifest's cross mark, which may prove groups after the last one found.
+    fn apply_cross_mark(&mut self, known: CrossMark, last: Option<FileEnd>) {
         if known.of != lineage_tag(&self.uid) {
             return;
         }
@@ -144,11 +150,19 @@ impl Lineage {
         }
     }
 
-    /// Decides, once every file was walked.
-    fn judge(&mut self) {
+    /// Decides which groups count, once every file was walked.
+    ///
+    /// | Case | Verdict |
+    /// | --- | --- |
+    /// | A gap is at or below the durability mark or the manifest's cross mark. | Corrupt: its groups are lost, later ones count. |
+    /// | More groups follow a gap than can be in flight with it. | Corrupt, as above. |
+    /// | A gap is above all marks. | Torn: no later group counts (I3). |
+    /// | A file is truncated or missing. | Its groups are lost, up to the next file. |
+    fn judge_gaps(&mut self) {
+        assert!(self.cut.is_none(), "a lineage is judged once");
         // A group was written only when all but the last few before it were known durable.
         self.mark = self.mark.max(self.newest.saturating_sub(INFLIGHT));
-        self.lose_cut_off(u64::MAX);
+        self.lose_truncated(u64::MAX);
         let mark = self.mark;
         let headed = self.headed.take();
         self.gaps
@@ -162,10 +176,19 @@ impl Lineage {
                 self.cut = Some(gap.start.max(self.mark + 1));
             }
         }
+        assert!(
+            self.counts(self.mark),
+            "a group at or below the durability mark is never cut"
+        );
     }
 
     fn report(&self, findings: &mut Findings) {
+        assert!(
+            self.headed.is_none(),
+            "a lineage is judged before it is reported"
+        );
         for (gap, file, position) in &self.gaps {
+            debug_assert!(*file < self.files.len(), "a gap belongs to a walked file");
             let path = self
                 .files
                 .get(*file)
@@ -188,7 +211,7 @@ impl Lineage {
 }
 
 impl JournalScan {
-    /// Walks every journal file that the manifest names; `known` is what it says of a lineage.
+    /// Walks every journal file that the manifest names. `known` is the manifest's cross mark.
     pub(crate) fn run<D: Disk>(
         disk: &D,
         shard: ShardId,
@@ -209,20 +232,23 @@ impl JournalScan {
             };
             let mut last = None;
             for journal in files {
-                last = walker.file(disk, (shard, journal), last)?;
+                last = walker.scan_file(disk, (shard, journal), last)?;
             }
-            lineage.miss_known(known, last);
-            lineage.judge();
+            lineage.apply_cross_mark(known, last);
+            lineage.judge_gaps();
             lineage.report(findings);
             scan.lineages.push(lineage);
         }
         Ok(scan)
     }
 
-    fn note_claim(&mut self, path: &str, position: u64, frame: &Frame) {
-        let newest = self.claim.as_ref().map(|claim| claim.manifest);
+    fn note_cross_mark(&mut self, path: &str, position: u64, frame: &Frame) {
+        let newest = self
+            .cross_mark
+            .as_ref()
+            .map(|cross_mark| cross_mark.manifest);
         if frame.cross_mark != CrossMark::default() && Some(frame.cross_mark) > newest {
-            self.claim = Some(Claim {
+            self.cross_mark = Some(FoundCrossMark {
                 file: path.to_owned(),
                 position,
                 manifest: frame.cross_mark,
@@ -249,6 +275,10 @@ fn by_lineage(journals: &[JournalState]) -> Vec<(Uid, Vec<JournalState>)> {
     for (_, files) in &mut lineages {
         files.sort_by_key(|journal| journal.number);
     }
+    debug_assert!(
+        lineages.iter().map(|(_, files)| files.len()).sum::<usize>() == journals.len(),
+        "every named file is walked"
+    );
     lineages
 }
 
@@ -265,7 +295,7 @@ fn first_group<D: Disk>(disk: &D, path: &str, lineage: &Uid) -> Result<Option<u6
     Ok(frame.map(|frame| frame.seq))
 }
 
-/// Where the file before ended.
+/// The end of the previous file.
 #[derive(Clone, Copy, Debug)]
 struct FileEnd {
     number: u64,
@@ -282,7 +312,7 @@ struct LineageWalker<'s> {
 }
 
 impl LineageWalker<'_> {
-    fn file<D: Disk>(
+    fn scan_file<D: Disk>(
         &mut self,
         disk: &D,
         (shard, journal): (ShardId, JournalState),
@@ -292,7 +322,7 @@ impl LineageWalker<'_> {
         let header = match disk.read(&path, 0, BLOCK_BYTES) {
             Ok(block) => JournalHeader::decode(&block),
             Err(IoError::NotFound) => {
-                self.lose(&path, "the journal file is missing");
+                self.lose_file(&path, "the journal file is missing");
                 return Ok(None);
             }
             Err(IoError::Device(_)) => Err(FormatError::BadChecksum {
@@ -346,27 +376,31 @@ impl LineageWalker<'_> {
             last_hash,
         };
         let before = self.scan.groups;
-        let (end, cut_at) = self.groups(disk, &path, (index, journal.number), from)?;
+        let (end, cut_at) = self.scan_groups(disk, &path, (index, journal.number), from)?;
         if let Some((seq, len)) = cut_at.filter(|_| is_end_kept) {
-            self.cut_off(&path, seq, len);
+            self.report_truncated_file(&path, seq, len);
         }
         if is_header_lost && self.scan.groups == before {
-            // Nothing in it can be told from a file that is gone: emptied, zeroed or overwritten as a whole.
-            self.lose(&path, "nothing in the journal file can be read");
+            // A file that was emptied, zeroed or overwritten counts as missing.
+            self.lose_file(&path, "nothing in the journal file can be read");
         }
         Ok(Some(end))
     }
 
-    /// Reads the groups of a file; also the first sequence behind its end and its length, if it was cut.
-    fn groups<D: Disk>(
+    /// Reads the groups of a file. For a truncated file, also returns the next sequence and the file's length.
+    fn scan_groups<D: Disk>(
         &mut self,
         disk: &D,
         path: &str,
         (index, number): (usize, u64),
         from: WalkFrom,
     ) -> Result<(FileEnd, Option<(u64, u64)>), RecoverError> {
+        assert!(
+            index + 1 == self.lineage.files.len(),
+            "a file is planned before it is walked"
+        );
         let mut next_seq = from.next_seq;
-        let (mut invalid_at, mut is_header_good, mut is_cut) = (None, false, false);
+        let (mut invalid_at, mut is_header_good, mut is_file_truncated) = (None, false, false);
         self.lineage.headed = None;
         let mut end = FIRST_GROUP;
         let walk = walk_file(disk, path, from, |met| match met {
@@ -376,7 +410,7 @@ impl LineageWalker<'_> {
                     let at = invalid_at.unwrap_or(end);
                     self.lineage.gaps.push((next_seq..seq, index, at));
                 }
-                self.group(index, path, position, &group);
+                self.scan_group(index, path, position, &group);
                 self.lineage.headed = None;
                 (next_seq, invalid_at, is_header_good) = (seq + 1, None, false);
                 end = position + group.len as u64;
@@ -384,29 +418,29 @@ impl LineageWalker<'_> {
             Met::Invalid {
                 position,
                 frame,
-                is_cut_short,
+                is_truncated,
                 ..
             } => {
-                // Whatever became of the body, the header was written.
+                // A valid header carries a valid mark, even if the body is invalid.
                 let through = frame.map_or(0, |frame| frame.durable_through);
                 self.lineage.mark = self.lineage.mark.max(through);
                 let at = *invalid_at.get_or_insert(position);
-                if let Some(frame) = frame.filter(|_| !is_cut_short) {
+                if let Some(frame) = frame.filter(|_| !is_truncated) {
                     self.lineage.headed = Some((next_seq..frame.seq + 1, index, at));
                 }
                 is_header_good |= frame.is_some();
                 if let Some(frame) = &frame {
-                    self.scan.note_claim(path, position, frame);
+                    self.scan.note_cross_mark(path, position, frame);
                 }
-                is_cut |= is_cut_short && frame.is_some();
-                let cut_short = frame.filter(|_| is_cut_short);
-                next_seq = cut_short.map_or(next_seq, |frame| {
-                    self.cut_short(index, path, position, next_seq..frame.seq + 1)
+                is_file_truncated |= is_truncated && frame.is_some();
+                let truncated = frame.filter(|_| is_truncated);
+                next_seq = truncated.map_or(next_seq, |frame| {
+                    self.report_truncated_group(index, path, position, next_seq..frame.seq + 1)
                 });
             }
             Met::Misplaced { position, frame } => {
-                self.scan.note_claim(path, position, &frame);
-                // It was written when all but the last few before it were durable.
+                self.scan.note_cross_mark(path, position, &frame);
+                // A group is written only when all but the last few before it are durable.
                 let through = frame
                     .seq
                     .saturating_sub(INFLIGHT)
@@ -420,14 +454,9 @@ impl LineageWalker<'_> {
             }
         });
         let walk = walk.in_file(path)?;
-        if let Some(first) = walk.unreadable.first {
-            let count = walk.unreadable.count;
-            let what = format!("{count} blocks cannot be read from the device");
-            self.findings
-                .push(Finding::new(Severity::Damage, path, what).at(first));
-        }
+        self.report_unreadable(path, walk.unreadable);
         let is_old_content = walk.is_recycled && !is_header_good;
-        // Its first sectors may be missing as well as its last.
+        // A torn write can lack its first sectors as well as its last.
         self.lineage.torn_at = invalid_at.filter(|_| !is_old_content);
         let end = FileEnd {
             number,
@@ -435,20 +464,33 @@ impl LineageWalker<'_> {
             last_hash: walk.last_hash,
             position: walk.end,
         };
-        is_cut |= walk.end + BLOCK > walk.len;
-        Ok((end, is_cut.then_some((next_seq, walk.len))))
+        is_file_truncated |= walk.end + BLOCK > walk.len;
+        Ok((end, is_file_truncated.then_some((next_seq, walk.len))))
     }
 
-    fn group(
+    fn report_unreadable(&mut self, path: &str, unreadable: Unreadable) {
+        if let Some(first) = unreadable.first {
+            let count = unreadable.count;
+            let what = format!("{count} blocks cannot be read from the device");
+            self.findings
+                .push(Finding::new(Severity::Damage, path, what).at(first));
+        }
+    }
+
+    fn scan_group(
         &mut self,
         index: usize,
         path: &str,
         position: u64,
         group: &crate::format::frame::DecodedGroup<'_>,
     ) {
+        debug_assert!(
+            group.frame.lineage == self.lineage.uid,
+            "the walk passes on only its own lineage"
+        );
         self.scan.groups += 1;
         self.lineage.newest = self.lineage.newest.max(group.frame.seq);
-        self.scan.note_claim(path, position, &group.frame);
+        self.scan.note_cross_mark(path, position, &group.frame);
         self.lineage.mark = self.lineage.mark.max(group.frame.durable_through);
         let found = match entries(group) {
             Ok(found) => found,
@@ -462,7 +504,7 @@ impl LineageWalker<'_> {
         };
         for entry in found {
             match entry {
-                Entry::SegDurable(mark) => self.mark(mark),
+                Entry::SegDurable(mark) => self.note_segment_mark(mark),
                 Entry::Append(append, _) => {
                     self.scan.next_log = self.scan.next_log.max(append.log.0.saturating_add(1));
                     let Some(log) = self.state.logs.get(&append.log) else {
@@ -482,7 +524,7 @@ impl LineageWalker<'_> {
         }
     }
 
-    /// Entries of a dropped log are nothing new; those of an id that was never given out are.
+    /// Reports entries with a log id that was never assigned. Entries of a deleted log are normal.
     fn note_unknown(&mut self, log: LogId, path: &str, position: u64) {
         let is_known = self.scan.unknown_logs.len() >= UNKNOWN_LOGS_MAX;
         if log.0 < self.state.next_log || is_known || !self.scan.unknown_logs.insert(log) {
@@ -496,16 +538,23 @@ impl LineageWalker<'_> {
         self.findings.push(finding.at(position));
     }
 
-    /// Zeros follow the last group of a file that is whole.
-    fn cut_off(&mut self, path: &str, seq: u64, len: u64) {
+    /// Reports a file that lacks the unused block after its last group.
+    fn report_truncated_file(&mut self, path: &str, seq: u64, len: u64) {
         let what = format!("the file is cut short: groups from {seq} on may be missing");
         self.findings
             .push(Finding::new(Severity::Damage, path, what).at(len));
-        self.lineage.cut_off = Some(seq);
+        self.lineage.truncated_from = Some(seq);
     }
 
-    /// No crash shortens a file: what is missing may have been durable. Gives the next sequence.
-    fn cut_short(&mut self, index: usize, path: &str, position: u64, lost: Range<u64>) -> u64 {
+    /// Reports a file that ends inside a group, and returns the next sequence. A crash never shortens a file, so the group
+    /// may have been durable.
+    fn report_truncated_group(
+        &mut self,
+        index: usize,
+        path: &str,
+        position: u64,
+        lost: Range<u64>,
+    ) -> u64 {
         let what = "the file is cut short inside a group";
         self.findings
             .push(Finding::new(Severity::Damage, path, what).at(position));
@@ -515,14 +564,14 @@ impl LineageWalker<'_> {
         next_seq
     }
 
-    fn mark(&mut self, entry: SegDurableEntry) {
+    fn note_segment_mark(&mut self, entry: SegDurableEntry) {
         let newest = self.scan.marks.entry(entry.segment).or_insert(entry);
         if newest.group_seq < entry.group_seq {
             *newest = entry;
         }
     }
 
-    fn lose(&mut self, path: &str, what: &str) {
+    fn lose_file(&mut self, path: &str, what: &str) {
         self.lineage.is_file_lost = true;
         self.lineage.lost_file = Some(path.to_owned());
         self.lineage.lost_upto = u64::MAX;

@@ -1,10 +1,10 @@
 //! Reading one journal file from front to back.
 //!
-//! Owns: finding the groups of a lineage in a file, also behind damage.
-//! Never: judges what a missing group means; `journal_scan` does.
-//! Invariants: a group is given out only with the right lineage, block and checksums, in rising sequence; a
-//! recycled file's older groups, whose sequence is too low, are passed over.
-//! Source: reliability.md 2.4.
+//! Owns: finding the groups of a lineage in a file, also after damage.
+//! Never: decides whether a gap is a loss; `journal_scan` does.
+//! Invariants: a valid group has the right lineage, block and checksums, and a rising sequence. Old groups in a reused file
+//! are skipped.
+//! Source: docs/design/recovery.md#verdicts.
 
 use model::limits::BLOCK_BYTES;
 
@@ -14,10 +14,10 @@ use crate::disk::{Disk, IoError};
 use crate::format::Uid;
 use crate::format::frame::{DecodedGroup, FRAME_BYTES, Frame, FrameKind};
 
-/// Where groups start in a journal file.
+/// The position of the first group in a journal file.
 pub(crate) const FIRST_GROUP: u64 = BLOCK;
 
-/// What a walk met.
+/// One observation of a walk.
 #[derive(Debug)]
 pub(crate) enum Met<'g> {
     /// The next valid group.
@@ -25,21 +25,20 @@ pub(crate) enum Met<'g> {
         position: u64,
         group: DecodedGroup<'g>,
     },
-    /// A block that should start the next group but does not; the walk goes on behind it.
+    /// A block that should start the next group but does not. The walk continues after it.
     Invalid {
         position: u64,
         /// The header, if it alone is good and could be of the expected group.
         frame: Option<Frame>,
-        /// The bytes from `position` as far as the header says, if it is good.
+        /// The bytes from `position` on, with the header's length if the header is valid.
         bytes: &'g [u8],
-        is_cut_short: bool,
+        is_truncated: bool,
     },
-    /// A group of this lineage that belongs to another block: a write that went astray. Its header is
-    /// believed about what was durable.
+    /// A misdirected write: a group of this lineage that belongs to another block. Its durability mark still counts.
     Misplaced { position: u64, frame: Frame },
 }
 
-/// Where a walk ended.
+/// The end of a walk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct WalkEnd {
     /// Position after the last valid group.
@@ -56,7 +55,7 @@ pub(crate) struct WalkEnd {
     pub(crate) len: u64,
 }
 
-/// Where a walk starts.
+/// The start of a walk.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WalkFrom {
     pub(crate) lineage: Uid,
@@ -86,7 +85,7 @@ pub(crate) fn walk_file<D: Disk>(
     let mut position = FIRST_GROUP;
     let mut is_invalid = false;
     while position < stream.len() {
-        let seen = look_at(
+        let seen = classify_block(
             &mut stream,
             position,
             (&from.lineage, walk.next_seq, expected_hash),
@@ -94,7 +93,7 @@ pub(crate) fn walk_file<D: Disk>(
         let (frame, len) = match seen {
             kind @ (Look::Zero | Look::Old) => {
                 walk.is_recycled |= matches!(kind, Look::Old);
-                // Even zeros end the run: what follows may have lost its predecessor.
+                // Zeros also end the run, because the next group may have lost its predecessor.
                 position += BLOCK;
                 expected_hash = None;
                 continue;
@@ -108,12 +107,17 @@ pub(crate) fn walk_file<D: Disk>(
             Look::Invalid => (None, BLOCK_BYTES),
             Look::Candidate { frame, len } => (Some(frame), len),
         };
-        let is_cut_short = position.saturating_add(len as u64) > stream.len();
+        assert!(len >= BLOCK_BYTES, "the walk moves forward");
+        let is_truncated = position.saturating_add(len as u64) > stream.len();
         let bytes = stream.bytes(position, len)?;
-        // Only a candidate: a whole group of another lineage decodes as well, and is not ours.
+        // Only a candidate is decoded, because a valid group of another lineage would decode too.
         let decoded = frame.and_then(|_| Frame::decode(FrameKind::Journal, bytes).ok());
         match decoded {
             Some(group) => {
+                debug_assert!(
+                    group.frame.seq >= walk.next_seq,
+                    "old groups of a reused file were skipped"
+                );
                 (walk.next_seq, walk.last_hash) = (group.frame.seq + 1, group.hash);
                 expected_hash = Some(group.hash);
                 visit(Met::Group { position, group });
@@ -126,7 +130,7 @@ pub(crate) fn walk_file<D: Disk>(
                         position,
                         frame,
                         bytes,
-                        is_cut_short,
+                        is_truncated,
                     });
                 }
                 is_invalid = true;
@@ -140,7 +144,7 @@ pub(crate) fn walk_file<D: Disk>(
     Ok(walk)
 }
 
-/// What a block looks like.
+/// The classification of a block.
 enum Look {
     /// The header of a group that could be the next.
     Candidate {
@@ -148,7 +152,7 @@ enum Look {
         len: usize,
     },
     Zero,
-    /// A valid group header of the past of a recycled file.
+    /// A valid group header from an earlier use of the file.
     Old,
     /// A valid group header of another block.
     Misplaced(Frame),
@@ -156,11 +160,15 @@ enum Look {
     Invalid,
 }
 
-fn look_at<D: Disk>(
+fn classify_block<D: Disk>(
     stream: &mut FileStream<'_, D>,
     position: u64,
     (lineage, next_seq, expected_hash): (&Uid, u64, Option<u64>),
 ) -> Result<Look, IoError> {
+    debug_assert!(
+        position.is_multiple_of(BLOCK),
+        "groups are searched at block borders"
+    );
     let block = stream.bytes(position, BLOCK_BYTES)?;
     if is_zero(block) {
         return Ok(Look::Zero);
@@ -169,6 +177,7 @@ fn look_at<D: Disk>(
         .get(..FRAME_BYTES)
         .map(|header| Frame::peek(FrameKind::Journal, header));
     let Some(Ok((frame, len))) = peeked else {
+        // The block is torn or corrupt, or holds old payload.
         return Ok(Look::Invalid);
     };
     if frame.lineage != *lineage {

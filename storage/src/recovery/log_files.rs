@@ -2,8 +2,8 @@
 //!
 //! Owns: listing them by kind.
 //! Never: opens one.
-//! Invariants: none beyond the above.
-//! Source: reliability.md 2.2.
+//! Invariants: no file is changed.
+//! Source: docs/design/storage.md#layout.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::disk::Disk;
 use crate::format::Uid;
 use crate::format::layout::{parse_segment, parse_snapshot, partition_dir};
 
-/// What lies in a partition's directory.
+/// The files in a partition's directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LogFiles {
     pub(crate) dir: String,

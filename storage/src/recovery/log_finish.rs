@@ -1,9 +1,9 @@
 //! From verdicts to a recovered log: tails, holes, epochs, producers.
 //!
-//! Owns: putting together what segments and journals gave.
-//! Never: judges anything anew.
+//! Owns: combining the results of the segment scan and the journal replay.
+//! Never: changes a verdict.
 //! Invariants: batches in front of a hole are in a segment, so the tail is contiguous up to the log end.
-//! Source: reliability.md 2.5 steps 6 to 8.
+//! Source: docs/design/recovery.md#steps (steps 6 to 8).
 
 use model::offset::Offset;
 use model::prng::Prng;
@@ -25,11 +25,20 @@ pub(crate) fn finish<D: Disk>(
     mut replay: LogReplay,
     (prng, now_ms): (&mut Prng, i64),
 ) -> Result<RecoveredLog, RecoverError> {
+    assert!(
+        scan.state.tp == replay.tp,
+        "scan and replay describe the same log"
+    );
     feed_tails(scan, &replay);
     let producers = finish_producers(scan, &replay);
     close_last_gap(&mut replay);
     replay.leave_lost_end(&scan.state.epochs);
     let tail = split_tail(&mut replay);
+    debug_assert!(
+        tail.items
+            .is_sorted_by(|a, b| a.read.info.end_offset() == b.read.info.base_offset),
+        "the store receives a contiguous tail"
+    );
     let rescued = rescue_runs(disk, scan, &replay, (prng, now_ms))?;
     let mut segments = std::mem::take(&mut scan.segments);
     segments.extend(rescued);
@@ -41,7 +50,7 @@ pub(crate) fn finish<D: Disk>(
         from: hole.start,
         upto: hole.end,
     });
-    // First: a crash among the records must not leave a sealed segment without what was lost behind it.
+    // Holes go first. A crash between the records must not leave a seal without the hole that follows it.
     scan.records = damaged.chain(std::mem::take(&mut scan.records)).collect();
     let before = tail.items.first().map(|item| item.read.chain_before);
     let chain = replay.chain.unwrap_or(0);
@@ -68,23 +77,28 @@ pub(crate) fn finish<D: Disk>(
         holes: replay.holes.ranges().to_vec(),
         chain,
         log_end: replay.end,
-        is_tail_unverified: replay.is_unverified || scan.is_cut,
+        is_tail_unverified: replay.is_unverified || scan.is_torn,
     })
 }
 
-/// Offsets of a known hole were given out once, whatever became of the ones before them.
+/// Moves the log end past the last known hole, whose offsets were already assigned.
 fn close_last_gap(replay: &mut LogReplay) {
     let Some(end) = replay.holes.end().filter(|end| *end > replay.end) else {
+        // Usually no hole ends above the log end.
         return;
     };
     if replay.holes.add(replay.end, end) {
         replay.new_holes.push(replay.end..end);
     }
+    debug_assert!(
+        replay.holes.covers(replay.end, end),
+        "every skipped offset is in a hole"
+    );
     replay.end = end;
     replay.chain = None;
 }
 
-/// Epochs and producers of what only journals have.
+/// Adds the epochs and producers of the batches that exist only in the journal.
 fn feed_tails(scan: &mut LogScan, replay: &LogReplay) {
     let newest = scan.epochs.newest();
     for item in replay.runs.iter().flat_map(|run| &run.items) {
@@ -108,14 +122,14 @@ fn feed_tails(scan: &mut LogScan, replay: &LogReplay) {
 
 type Producers = (crate::log::producers::ProducerTable, Option<Offset>);
 
-/// Producers at the end of what can be read; reading it again without snapshot is over if one was refuted.
+/// The producers at the log end. `examine` has already discarded any refuted snapshot.
 fn finish_producers(scan: &mut LogScan, replay: &LogReplay) -> Producers {
     let mut producers = std::mem::take(&mut scan.producers);
     producers.reach(replay.end, replay.chain);
     producers.finish().unwrap_or_default()
 }
 
-/// Takes the run that ends at the log end; the others lie in front of holes.
+/// Removes and returns the run that ends at the log end. Every other run ends at a hole.
 fn split_tail(replay: &mut LogReplay) -> Run {
     let ends_here = |run: &Run| {
         run.items
@@ -137,10 +151,9 @@ fn rescue_runs<D: Disk>(
     let mut rescued = Vec::new();
     for run in &replay.runs {
         let identity = (prng.bytes16(), now_ms);
-        if let Some(segment) = rescue::write_segment(disk, (scan.id, replay.tp), run, identity)? {
-            scan.records.extend(rescue::records_of(scan.id, &segment));
-            rescued.push(segment);
-        }
+        let segment = rescue::write_segment(disk, (scan.id, replay.tp), run, identity)?;
+        scan.records.extend(rescue::records_of(scan.id, &segment));
+        rescued.push(segment);
     }
     Ok(rescued)
 }

@@ -1,11 +1,11 @@
-//! One log's segments at start: which to trust, which to read, what to tell the manifest.
+//! Scanning the segments of one log at start.
 //!
 //! Owns: the state of a log up to the end of its segments.
-//! Never: reads a sealed segment that is as long as it should be, or an open one before its newest witnessed group,
-//! unless producers must be rebuilt from it.
+//! Never: reads a sealed segment that is as long as it should be, or an open one before its newest marked group, unless
+//! producers must be rebuilt from it.
 //! Invariants: changes nothing on the disk; every segment that was open at the stop gets a seal or is
 //! removed (I2).
-//! Source: reliability.md 2.5 step 5, 2.3 I2, I6, I12.
+//! Source: docs/design/recovery.md#steps (step 5), docs/design/storage.md#invariants (I2, I6, I12).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -26,6 +26,7 @@ use crate::disk::Disk;
 use crate::format::journal::SegDurableEntry;
 use crate::format::layout::segment_path;
 use crate::format::manifest::Record;
+use crate::format::segment::FIRST_GROUP_POSITION;
 use crate::format::snapshot::ProducersFile;
 use crate::ids::LogId;
 use crate::log::SealedSegment;
@@ -34,20 +35,20 @@ use crate::log::epochs::EpochTable;
 /// A segment file that the manifest forgets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Leftover {
-    /// It never held anything.
+    /// The file never held a group.
     Remove(String),
-    /// It held something that cannot be read.
+    /// The file held groups that are lost.
     Quarantine(String),
 }
 
-/// One log after its segments were looked at.
+/// One log after the scan of its segments.
 #[derive(Debug)]
 pub(crate) struct LogScan {
     pub(crate) id: LogId,
     pub(crate) state: LogState,
     pub(crate) files: LogFiles,
     pub(crate) segments: Vec<SealedSegment>,
-    /// Sealed segments whose files are gone.
+    /// Sealed segments whose files are missing.
     pub(crate) missing: Vec<SealedSegment>,
     pub(crate) epochs: EpochTable,
     pub(crate) producers: ProducerRebuild,
@@ -56,9 +57,9 @@ pub(crate) struct LogScan {
     pub(crate) leftovers: Vec<Leftover>,
     pub(crate) new_holes: Vec<Range<Offset>>,
     pub(crate) chains: BTreeMap<Offset, u64>,
-    pub(crate) is_cut: bool,
-    /// An open segment that was cut short or is gone.
-    pub(crate) cut_short: Option<String>,
+    pub(crate) is_torn: bool,
+    /// An open segment that is truncated or missing.
+    pub(crate) truncated: Option<String>,
     pub(crate) scanned: u64,
     pub(crate) scanned_bytes: u64,
     pub(crate) batches: u64,
@@ -69,20 +70,20 @@ pub(crate) struct LogScan {
     now_ms: i64,
 }
 
-/// How segments are looked at.
+/// The settings of a scan.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ScanWith<'s> {
     pub(crate) journals: &'s JournalScan,
     /// Wall clock, ms.
     pub(crate) now_ms: i64,
-    /// `Checksum` reads every segment whole, `Header` only what a start needs.
+    /// `Checksum` reads every segment completely. `Header` reads only the parts that a start needs.
     pub(crate) depth: BatchDepth,
     /// Logs whose snapshots do not belong to their history.
     pub(crate) distrusted: &'s BTreeSet<LogId>,
 }
 
 impl LogScan {
-    /// Looks at every segment of a log.
+    /// Scans every segment of a log.
     pub(crate) fn run<D: Disk>(
         disk: &D,
         (id, state): (LogId, &LogState),
@@ -104,8 +105,8 @@ impl LogScan {
             leftovers: Vec::new(),
             new_holes: Vec::new(),
             chains: BTreeMap::new(),
-            is_cut: false,
-            cut_short: None,
+            is_torn: false,
+            truncated: None,
             scanned: 0,
             scanned_bytes: 0,
             batches: 0,
@@ -120,20 +121,32 @@ impl LogScan {
         let newest_epoch = scan.epochs.newest();
         for segment in &state.segments {
             scan.confirm_snapshot();
-            scan.segment(disk, segment, with, findings)?;
+            scan.scan_segment(disk, segment, with, findings)?;
         }
         scan.confirm_snapshot();
         scan.note_new_epochs(newest_epoch);
+        assert!(
+            scan.end >= state.log_start,
+            "a log never ends below its start"
+        );
         Ok(scan)
     }
 
     /// The newest snapshot that can be decoded; the chain confirms it later.
     fn choose_snapshot<D: Disk>(&mut self, disk: &D) -> Result<(), RecoverError> {
+        assert!(
+            self.batches == 0,
+            "the snapshot is chosen before batches are read"
+        );
+        debug_assert!(
+            self.files.snapshots.is_sorted(),
+            "the newest snapshot is tried first"
+        );
         for upto in self.files.snapshots.iter().rev() {
             let place = (self.id, self.state.tp);
             let loaded = load_snapshot(disk, place, *upto).in_file(&self.files.dir)?;
             if let Some(mut loaded) = loaded {
-                self.decide(&mut loaded);
+                self.close_compacted_transactions(&mut loaded);
                 let loaded = Some(loaded);
                 self.producers = ProducerRebuild::new(loaded, self.now_ms);
                 return Ok(());
@@ -142,8 +155,9 @@ impl LogScan {
         Ok(())
     }
 
-    /// What is compacted was decided before: transactions that were open there are over, and their markers may be gone.
-    fn decide(&self, file: &mut ProducersFile) {
+    /// Closes the open transactions of a snapshot that is older than a compaction. They have ended, and their markers may
+    /// be removed.
+    fn close_compacted_transactions(&self, file: &mut ProducersFile) {
         let clean = self.state.segments.iter();
         let clean = clean.filter_map(|segment| segment.clean_upto).max();
         if clean.is_some_and(|upto| file.snapshot.upto < upto.get()) {
@@ -152,15 +166,24 @@ impl LogScan {
         }
     }
 
-    /// A snapshot that was taken where a segment ends is confirmed by the chain hash there, whatever becomes of the
-    /// batches behind it: a hole may follow, where no chain hash is known.
+    /// Confirms a snapshot at a segment's end by the chain hash there. This cannot wait for the next batch, because a hole
+    /// may follow.
     fn confirm_snapshot(&mut self) {
         if self.producers.from() == self.end && self.chain.is_some() {
             self.producers.reach(self.end, self.chain);
         }
     }
 
-    fn segment<D: Disk>(
+    /// Decides the fate of one segment.
+    ///
+    /// | Case | Verdict |
+    /// | --- | --- |
+    /// | The file is missing. | A hole up to its seal or mark (I6). |
+    /// | It is sealed, long enough, without a hole and older than the snapshot. | A start trusts it without reading. |
+    /// | It is sealed otherwise, or this is a check. | It is read, up to its seal (I12). |
+    /// | It was open and has a valid group. | It is sealed where the walk ends (I2). |
+    /// | It has no valid group. | It is removed, or quarantined if data is lost. |
+    fn scan_segment<D: Disk>(
         &mut self,
         disk: &D,
         segment: &SegmentState,
@@ -172,7 +195,7 @@ impl LogScan {
         let newest = journals.marks.get(&segment.uid);
         let mark = newest.map(|entry| (entry.group_seq, entry.last.next()));
         let Some(len) = self.files.segment_len(segment.base, &segment.uid) else {
-            self.missing(&path, segment, mark, findings);
+            self.report_missing(&path, segment, mark, findings);
             return Ok(());
         };
         let trusted = segment.seal.filter(|seal| {
@@ -184,10 +207,10 @@ impl LogScan {
         match trusted {
             Some(seal) => {
                 let zeroed_upto = zeros_behind(disk, &path, seal.valid_end..len);
-                self.trust((path, zeroed_upto), segment, seal);
+                self.trust_seal((path, zeroed_upto), segment, seal);
             }
             None => {
-                let resume = newest.and_then(|entry| self.resume(segment, entry, with.depth));
+                let resume = newest.and_then(|entry| self.resume_point(segment, entry, with.depth));
                 let expected = Expected {
                     path: &path,
                     uid: segment.uid,
@@ -203,27 +226,31 @@ impl LogScan {
                     depth: with.depth,
                 };
                 let walked = self.walk(disk, &expected, findings).in_file(&path)?;
-                self.settle(path, segment, walked, mark);
+                self.apply_walk(path, segment, walked, mark);
             }
         }
         Ok(())
     }
 
-    /// Whether batches in it are newer than the snapshot. However old they are: readers of committed records must skip what
-    /// was aborted.
+    /// Whether the segment has batches newer than the snapshot. Their age does not matter, because aborted ranges never
+    /// expire.
     fn is_needed_for_producers(&self, segment: &SegmentState) -> bool {
         let seal = segment.seal;
         seal.is_some_and(|seal| seal.upto > self.producers.from() && seal.groups > 0)
     }
 
-    /// The newest durable group of an open segment, if nothing is wanted of the groups before it: no producers, no
-    /// offsets to find again.
-    fn resume(
+    /// The marked group at which the scan of an open segment may start. Earlier groups must not be needed for producers or
+    /// holes.
+    fn resume_point(
         &self,
         segment: &SegmentState,
         newest: &SegDurableEntry,
         depth: BatchDepth,
     ) -> Option<Resume> {
+        assert!(
+            newest.segment == segment.uid,
+            "a mark applies only to its own segment"
+        );
         let place = newest.place.filter(|place| !place.has_producers)?;
         let is_open = segment.seal.is_none() && depth == BatchDepth::Header;
         if !is_open || self.state.holes.touches(segment.base, Offset::MAX) {
@@ -243,6 +270,10 @@ impl LogScan {
         expected: &Expected<'_>,
         findings: &mut Findings,
     ) -> Result<WalkedSegment, crate::disk::IoError> {
+        assert!(
+            expected.resume.is_none() || self.producers.is_confirmed(),
+            "a walk skips groups only if no snapshot needs them"
+        );
         let (epochs, producers) = (&mut self.epochs, &mut self.producers);
         let mut visit = |batch: &ReadBatch| {
             note_epoch(epochs, batch);
@@ -256,15 +287,23 @@ impl LogScan {
         Ok(walked)
     }
 
-    fn trust(&mut self, file: (String, u64), segment: &SegmentState, seal: Seal) {
+    fn trust_seal(&mut self, file: (String, u64), segment: &SegmentState, seal: Seal) {
+        debug_assert!(
+            !self.is_needed_for_producers(segment),
+            "batches after the snapshot are read"
+        );
+        debug_assert!(
+            !self.state.holes.touches(segment.base, seal.upto),
+            "a segment with a hole is read again"
+        );
         let epoch = self.epochs.at(segment.base).unwrap_or_default();
-        self.advance(seal.upto, Some(seal.chain_after));
+        self.advance_end(seal.upto, Some(seal.chain_after));
         if seal.groups > 0 {
             self.segments.push(recovered(file, segment, seal, epoch));
         }
     }
 
-    fn settle(
+    fn apply_walk(
         &mut self,
         path: String,
         segment: &SegmentState,
@@ -278,11 +317,11 @@ impl LogScan {
         let lost_upto = walked.lost.iter().map(|range| range.end).max();
         self.repair_holes(segment, &walked);
         for lost in &walked.lost {
-            self.lose(lost.start, lost.end);
+            self.add_hole(lost.start, lost.end);
         }
-        self.is_cut |= walked.is_cut;
-        if walked.is_cut_short {
-            self.cut_short = Some(path.clone());
+        self.is_torn |= walked.is_torn;
+        if walked.is_truncated {
+            self.truncated = Some(path.clone());
         }
         self.chains.extend(
             walked
@@ -292,41 +331,34 @@ impl LogScan {
         );
         let log = self.id;
         if walked.seal.groups == 0 {
+            assert!(
+                walked.batches == 0,
+                "a segment with valid batches is never removed"
+            );
             self.records.push(Record::SegmentRemove {
                 log,
                 uid: segment.uid,
             });
-            let is_lost = promised.is_some() || lost_upto.is_some() || walked.is_cut_short;
+            let is_lost = promised.is_some() || lost_upto.is_some() || walked.is_truncated;
             self.leftovers.push(match is_lost {
                 true => Leftover::Quarantine(path),
                 false => Leftover::Remove(path),
             });
             if let Some(upto) = lost_upto {
-                self.advance(upto, None);
+                self.advance_end(upto, None);
             }
             return;
         }
         if segment.seal.is_none() {
-            let Seal {
-                valid_end,
-                upto,
-                chain_after,
-                max_timestamp,
-                groups,
-            } = walked.seal;
-            self.records.push(Record::SegmentSeal {
-                log,
-                uid: segment.uid,
-                valid_end,
-                upto,
-                chain_after,
-                max_timestamp,
-                groups,
-            });
+            self.records.push(walked.seal.record(log, segment.uid));
         }
-        self.advance(walked.seal.upto, Some(walked.seal.chain_after));
+        assert!(
+            walked.seal.valid_end > FIRST_GROUP_POSITION,
+            "a kept segment ends after a group"
+        );
+        self.advance_end(walked.seal.upto, Some(walked.seal.chain_after));
         if let Some(upto) = lost_upto.filter(|upto| *upto > walked.seal.upto) {
-            self.advance(upto, None);
+            self.advance_end(upto, None);
         }
         let epoch = match walked.index {
             Some(_) => walked.first_epoch,
@@ -356,14 +388,18 @@ impl LogScan {
         }
     }
 
-    /// The manifest names a file that is not there (I6): damage, never "fresh".
-    fn missing(
+    /// Reports a missing segment file. It is always damage, never a new log (I6).
+    fn report_missing(
         &mut self,
         path: &str,
         segment: &SegmentState,
         mark: Option<(u64, Offset)>,
         findings: &mut Findings,
     ) {
+        debug_assert!(
+            self.files.segment_len(segment.base, &segment.uid).is_none(),
+            "an existing file is never reported missing"
+        );
         let upto = segment
             .seal
             .map(|seal| seal.upto)
@@ -371,14 +407,14 @@ impl LogScan {
         let upto = upto.unwrap_or(segment.base);
         let finding = Finding::new(Severity::Damage, path, "the segment is missing");
         findings.push(finding.of(self.state.tp).offsets(segment.base, upto));
-        self.lose(segment.base.max(self.end), upto);
-        self.advance(upto, segment.seal.map(|seal| seal.chain_after));
+        self.add_hole(segment.base.max(self.end), upto);
+        self.advance_end(upto, segment.seal.map(|seal| seal.chain_after));
         if let Some(seal) = segment.seal {
             let epoch = self.epochs.at(segment.base).unwrap_or_default();
             self.missing
                 .push(recovered((path.to_owned(), 0), segment, seal, epoch));
         } else {
-            self.cut_short = Some(path.to_owned());
+            self.truncated = Some(path.to_owned());
             self.records.push(Record::SegmentRemove {
                 log: self.id,
                 uid: segment.uid,
@@ -386,21 +422,25 @@ impl LogScan {
         }
     }
 
-    fn lose(&mut self, from: Offset, upto: Offset) {
+    fn add_hole(&mut self, from: Offset, upto: Offset) {
         let from = from.max(self.state.log_start);
         if self.state.holes.add(from, upto) {
             self.new_holes.push(from..upto);
         }
     }
 
-    fn advance(&mut self, upto: Offset, chain: Option<u64>) {
+    fn advance_end(&mut self, upto: Offset, chain: Option<u64>) {
         if upto > self.end || (upto == self.end && self.chain.is_none()) {
             (self.end, self.chain) = (upto, chain);
         }
     }
 
-    /// Epochs that only the data tells of: the manifest must know them once the segment is not read again.
+    /// Records the epochs that appear only in batches, because the next start does not read these segments.
     fn note_new_epochs(&mut self, newest_before: Option<LeaderEpoch>) {
+        assert!(
+            self.epochs.newest() >= newest_before,
+            "a scan never forgets the newest epoch"
+        );
         let log = self.id;
         let fresh = self
             .epochs
@@ -424,8 +464,7 @@ pub(crate) fn note_epoch(epochs: &mut EpochTable, batch: &ReadBatch) {
     }
 }
 
-/// End of the prepared zeros in this part of a file, which lies behind a sealed segment's end: a start before this one
-/// was over before it gave them back.
+/// The end of the preallocated zeros after a sealed segment, which an earlier start did not get to trim.
 fn zeros_behind<D: Disk>(disk: &D, path: &str, behind: Range<u64>) -> u64 {
     if behind.is_empty() {
         return behind.start;

@@ -1,14 +1,15 @@
 //! Signs that the manifest lost records which were durable, although it ends cleanly.
 //!
-//! Owns: comparing files that the manifest does not name with what it says.
-//! Never: changes a file; guesses what else is missing: the start is refused, or a journal adopted.
-//! Invariants: a removed file holds nothing beyond the end of its log, because a log never ends below what
-//! its removed files held; so an unnamed file that does was named by a record that is gone.
-//! Source: reliability.md 2.3 I5, I6, 2.4.
+//! Owns: comparing marks and orphans with the manifest.
+//! Never: changes a file or guesses the lost records. The caller refuses to start or adopts a journal.
+//! Invariants: a log never ends below the contents of its removed files. An orphan with offsets beyond the log end has
+//! therefore lost its record.
+//! Source: docs/design/storage.md#invariants (I5, I6), docs/design/recovery.md#verdicts.
 
 use std::collections::BTreeMap;
 
 use model::ids::ShardId;
+use model::invariant;
 use model::limits::BLOCK_BYTES;
 use model::offset::Offset;
 
@@ -16,7 +17,7 @@ use super::examine::Examined;
 use super::failure::{InFile, RecoverError};
 use super::finding::Findings;
 use super::journal_orphans::OrphanJournals;
-use super::journal_scan::{Claim, JournalScan, Lineage};
+use super::journal_scan::{FoundCrossMark, JournalScan, Lineage};
 use super::journal_walk::{Met, WalkFrom, walk_file};
 use super::log_scan::LogScan;
 use super::manifest_state::{JournalState, ManifestState};
@@ -45,19 +46,27 @@ pub(crate) struct Sign {
 
 type Replays = BTreeMap<LogId, LogReplay>;
 
-/// The first sign, in files beside those of the manifest.
-pub(crate) fn look<D: Disk>(
+/// Returns the first sign that the manifest lost records.
+///
+/// | Case | Verdict |
+/// | --- | --- |
+/// | A cross mark in any journal file is above the manifest's end. | The start is refused. |
+/// | An orphan journal continues a log, and the manifest's end is torn. | Its lineage is adopted. |
+/// | An orphan journal continues a log, and the manifest's end is clean. | The start is refused. |
+/// | A segment mark names an unknown segment beyond its log's end. | The start is refused. |
+/// | An orphan segment holds offsets beyond its log's end. | The start is refused. |
+pub(crate) fn find_sign<D: Disk>(
     disk: &D,
     (shard, orphan_journals, end): (ShardId, &OrphanJournals, CrossMark),
     examined: &Examined,
 ) -> Result<Option<Sign>, RecoverError> {
     let (scans, replays) = (&examined.scans, &examined.replays);
-    let sign = in_claims(&examined.journals, end);
+    let sign = in_cross_marks(&examined.journals, end);
     if sign.is_some() {
         return Ok(sign);
     }
     let headless = scan_others(disk, shard, &orphan_journals.headless)?;
-    let sign = in_claims(&headless, end);
+    let sign = in_cross_marks(&headless, end);
     if sign.is_some() {
         return Ok(sign);
     }
@@ -73,7 +82,7 @@ pub(crate) fn look<D: Disk>(
     }
     for (id, scan) in scans {
         let Some(end) = replays.get(id).map(|replay| replay.end) else {
-            continue;
+            invariant!("every scanned log was replayed");
         };
         let named = |place: &&(Offset, Uid)| {
             let mut segments = scan.state.segments.iter();
@@ -90,13 +99,16 @@ pub(crate) fn look<D: Disk>(
     Ok(None)
 }
 
-/// A journal group was built when the manifest had more than it has.
-fn in_claims(scan: &JournalScan, end: CrossMark) -> Option<Sign> {
-    let Claim {
+/// Checks for a cross mark above the end of the manifest.
+fn in_cross_marks(scan: &JournalScan, end: CrossMark) -> Option<Sign> {
+    let FoundCrossMark {
         file,
         position,
         manifest,
-    } = scan.claim.as_ref().filter(|claim| claim.manifest > end)?;
+    } = scan
+        .cross_mark
+        .as_ref()
+        .filter(|cross_mark| cross_mark.manifest > end)?;
     let what = format!(
         "when this group was written the manifest had group {} of generation {}; it ends at {} of {}: \
          the manifest lost its newest records",
@@ -110,7 +122,7 @@ fn in_claims(scan: &JournalScan, end: CrossMark) -> Option<Sign> {
     })
 }
 
-/// Groups are written to a segment only when the manifest names it, and witnessed later.
+/// Checks a segment mark. A segment gets groups and marks only after the manifest names it.
 fn in_mark(mark: &SegDurableEntry, examined: &Examined) -> Option<Sign> {
     let known = examined.state.logs.get(&mark.log);
     let end = examined.replays.get(&mark.log).map(|replay| replay.end);
@@ -137,13 +149,21 @@ fn in_mark(mark: &SegDurableEntry, examined: &Examined) -> Option<Sign> {
     })
 }
 
-/// A segment with batches beyond the end of its log.
+/// Checks whether an orphan segment has batches beyond the end of its log.
 fn in_segment<D: Disk>(
     disk: &D,
     path: &str,
     (base, uid): (Offset, Uid),
     (scan, end): (&LogScan, Offset),
 ) -> Result<Option<Sign>, IoError> {
+    debug_assert!(
+        !scan
+            .state
+            .segments
+            .iter()
+            .any(|named| (named.base, named.uid) == (base, uid)),
+        "only an orphan can have lost its record"
+    );
     match disk.read(path, FIRST_GROUP_POSITION, BLOCK_BYTES) {
         Ok(block) if is_zero(&block) => return Ok(None),
         Ok(_) | Err(IoError::Device(_)) => {}
@@ -154,7 +174,7 @@ fn in_segment<D: Disk>(
     let is_compacted = extra
         .is_some_and(|extra| extra.is_ok_and(|extra| (base.next()..=end).contains(&extra.upto)));
     if is_compacted || blocks.as_ref().is_some_and(|blocks| is_zero(blocks)) {
-        // A compaction that a stop cut off: it has nothing that is not in other segments.
+        // This is the output of an interrupted compaction. Other segments hold all its records.
         return Ok(None);
     }
     let header = blocks.and_then(|blocks| SegmentHeader::decode_either(&blocks).ok());
@@ -203,7 +223,7 @@ fn scan_others<D: Disk>(
     JournalScan::run(disk, shard, known, &mut Findings::default())
 }
 
-/// A durable entry that goes on where its log ends.
+/// Searches unknown journal files for a durable entry that continues a log.
 fn in_journals<D: Disk>(
     disk: &D,
     (shard, unknown, end): (ShardId, &[JournalState], CrossMark),
@@ -213,11 +233,15 @@ fn in_journals<D: Disk>(
         return Ok(None);
     }
     let scan = scan_others(disk, shard, unknown)?;
-    let sign = in_claims(&scan, end);
+    let sign = in_cross_marks(&scan, end);
     if sign.is_some() {
         return Ok(sign);
     }
     for lineage in &scan.lineages {
+        debug_assert!(
+            unknown.iter().any(|journal| journal.lineage == lineage.uid),
+            "only an unknown lineage is proposed for adoption"
+        );
         let sign = in_lineage(disk, lineage, replays)?;
         if sign.is_some() {
             return Ok(sign);
@@ -240,6 +264,7 @@ fn in_lineage<D: Disk>(
         };
         walk_file(disk, &file.path, from, |met| {
             let Met::Group { position, group } = met else {
+                // Only a valid group is evidence.
                 return;
             };
             if sign.is_some() || group.frame.seq > lineage.mark {
@@ -251,7 +276,7 @@ fn in_lineage<D: Disk>(
                 Entry::SegDurable(_) => None,
             });
             sign = appends
-                .find(|append| goes_on(append, replays))
+                .find(|append| continues_log(append, replays))
                 .map(|append| Sign {
                     file: file.path.clone(),
                     position,
@@ -271,8 +296,9 @@ fn in_lineage<D: Disk>(
     Ok(None)
 }
 
-fn goes_on(append: &AppendEntry, replays: &Replays) -> bool {
+fn continues_log(append: &AppendEntry, replays: &Replays) -> bool {
     let Some(log) = replays.get(&append.log) else {
+        // The log was deleted.
         return false;
     };
     let is_next = append.first <= log.end && log.end <= append.last;

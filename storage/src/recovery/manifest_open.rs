@@ -1,10 +1,10 @@
 //! The manifest of one core at start: choosing the generation, adding records, starting a new file.
 //!
 //! Owns: every write to a manifest outside a running store.
-//! Never: adds a group behind torn bytes (I2): it starts a new generation instead.
+//! Never: adds a group after torn bytes (I2): it starts a new generation instead.
 //! Invariants: a new generation gets its name only when it is whole, and an old one is removed only when
 //! the new one has its name.
-//! Source: format/manifest.rs, reliability.md 2.3 I2, I5, I8.
+//! Source: format/manifest.rs, docs/design/storage.md#invariants (I2, I5, I8).
 
 use model::ids::ShardId;
 use model::prng::Prng;
@@ -19,16 +19,12 @@ use crate::format::frame::{CrossMark, EncodedGroup, Frame};
 use crate::format::layout::{
     PARTITIONS, core_dir, journal_dir, manifest_path, parse_journal, parse_manifest, parse_segment,
 };
-use crate::format::manifest::{FLAG_CHECKPOINT_END, ManifestHeader, Record, encode_group};
+use crate::format::manifest::{
+    FLAG_CHECKPOINT_END, GROUP_RECORDS_MAX, ManifestHeader, RECORD_BYTES_MAX, Record, encode_group,
+};
 
-/// Bytes of a new manifest file at least.
+/// The minimum size of a new manifest file.
 const MANIFEST_BYTES_MIN: u64 = 1 << 20;
-
-/// Records of one group at most.
-const GROUP_RECORDS_MAX: usize = 4_096;
-
-/// Upper bound of one encoded record.
-const RECORD_BYTES_MAX: u64 = 96;
 
 /// A manifest that takes records.
 #[derive(Debug)]
@@ -36,15 +32,15 @@ pub(crate) struct OpenManifest {
     shard: ShardId,
     pub(crate) file: RecoveredManifest,
     pub(crate) state: ManifestState,
-    /// Highest sequence known durable: all but a group that was found as the last one.
+    /// The durability mark for the next group.
     durable_through: u64,
     is_torn: bool,
-    /// What its newest group says of the journal.
+    /// The cross mark in the newest group.
     pub(super) journal: CrossMark,
     now_ms: i64,
 }
 
-/// What the directory of a core offers.
+/// The manifest that a core's directory holds.
 pub(crate) enum Chosen {
     /// Nothing was ever here.
     Fresh,
@@ -53,9 +49,10 @@ pub(crate) enum Chosen {
 }
 
 impl Chosen {
-    /// What the manifest says, and where it ends.
+    /// The state of the manifest and its end.
     pub(crate) fn state(&self) -> (ManifestState, ManifestEnd) {
         let Self::File(walk, _) = self else {
+            // A new core has no manifest yet.
             return (ManifestState::default(), ManifestEnd::default());
         };
         let end = ManifestEnd {
@@ -80,6 +77,7 @@ pub(crate) fn choose<D: Disk>(disk: &D, shard: ShardId) -> Result<Chosen, Recove
         .collect();
     generations.sort_unstable_by(|a, b| b.cmp(a));
     let Some((newest, older)) = generations.split_first() else {
+        // The core is new, or its manifest is missing.
         return fresh(disk, shard);
     };
     let path = |generation: u64| manifest_path(shard, generation);
@@ -95,7 +93,7 @@ pub(crate) fn choose<D: Disk>(disk: &D, shard: ShardId) -> Result<Chosen, Recove
     let Some(previous) = older.first() else {
         return Err(error);
     };
-    // The newest is not whole. It was never used unless the one before names it.
+    // The newest generation is incomplete. It was never used unless the previous one names it.
     match walk(disk, &path(*previous), (shard, *previous)) {
         Ok(walk) if is_usable(&walk) => {
             let others = generations
@@ -106,7 +104,7 @@ pub(crate) fn choose<D: Disk>(disk: &D, shard: ShardId) -> Result<Chosen, Recove
                 others.map(|generation| path(*generation)).collect(),
             ))
         }
-        // Nothing was ever written to the newest: the one before is what is damaged.
+        // The newest generation was never used, so the damage is in the previous one.
         Ok(walk) if walk.state.switched_to.is_none() => Err(describe(&path(*previous), Ok(walk))?),
         Ok(_) | Err(Unwalkable::Header(_)) => Err(error),
         Err(Unwalkable::Fatal(fatal)) => Err(fatal),
@@ -137,8 +135,8 @@ fn describe(
     }
 }
 
-/// A core without manifest is new, unless there are files that only a started broker writes: every core
-/// gets its manifest before any core serves.
+/// Accepts a core without a manifest as new, unless journal or segment files exist. Every core gets its manifest before any
+/// core serves.
 fn fresh<D: Disk>(disk: &D, shard: ShardId) -> Result<Chosen, RecoverError> {
     let dir = journal_dir(shard);
     let entries = disk.list(&dir).in_file(&dir)?;
@@ -172,7 +170,7 @@ fn first_segment<D: Disk>(disk: &D) -> Result<Option<String>, RecoverError> {
 }
 
 impl OpenManifest {
-    /// Takes the file that counts, or creates the first one, and removes the others.
+    /// Opens the chosen file or creates the first one. Removes all other generations.
     pub(crate) fn open<D: Disk>(
         disk: &mut D,
         (shard, now_ms): (ShardId, i64),
@@ -183,7 +181,15 @@ impl OpenManifest {
         match chosen {
             Chosen::Fresh => Self::create_first(disk, shard, now_ms),
             Chosen::File(walk, stale) => {
+                assert!(
+                    walk.is_checkpoint_whole,
+                    "other generations are removed only for a complete one"
+                );
                 for path in stale {
+                    assert!(
+                        path != walk.file.path,
+                        "the chosen generation is never removed"
+                    );
                     disk.remove(&path).in_file(&path)?;
                 }
                 Ok(Self {
@@ -248,11 +254,20 @@ impl OpenManifest {
                 .in_file(&self.file.path)?;
             self.durable_through = self.file.next_seq - 1;
         }
+        assert!(
+            self.file.position + BLOCK <= self.file.file_len,
+            "a zero block follows the last group"
+        );
         Ok(())
     }
 
-    /// Encodes one group at the present position and moves on.
+    /// Encodes one group at the current position and moves on.
     fn next_group(&mut self, records: &[Record], flags: u32) -> EncodedGroup {
+        assert!(
+            records.len() <= GROUP_RECORDS_MAX,
+            "manifest groups are bounded"
+        );
+        assert!(!self.is_torn, "no group is written after a torn one (I2)");
         let frame = Frame {
             lineage: self.file.uid,
             seq: self.file.next_seq,
@@ -271,9 +286,13 @@ impl OpenManifest {
         group
     }
 
-    /// Writes everything that is true into a new file and removes the present one.
+    /// Writes a checkpoint to a new file and removes the current one.
     fn start_generation<D: Disk>(&mut self, disk: &mut D) -> Result<(), RecoverError> {
         let checkpoint = self.state.checkpoint();
+        assert!(
+            !checkpoint.is_empty(),
+            "a checkpoint has a group to carry its end flag"
+        );
         let old_path = std::mem::take(&mut self.file.path);
         let generation = self.file.generation + 1;
         let needed = 4 * (checkpoint.len() as u64 * RECORD_BYTES_MAX + 4 * BLOCK);
@@ -306,6 +325,14 @@ impl OpenManifest {
             bytes.extend(flat(&self.next_group(chunk, flags)));
         }
         self.durable_through = self.file.next_seq - 1;
+        assert!(
+            bytes.len() as u64 == self.file.position,
+            "the groups of a checkpoint are where their headers say"
+        );
+        assert!(
+            self.file.position + BLOCK <= file_len,
+            "a checkpoint fits its file"
+        );
         let unfinished = unfinished_path(self.shard);
         disk.remove(&unfinished).in_file(&unfinished)?;
         disk.create(&unfinished, file_len).in_file(&unfinished)?;
@@ -318,7 +345,7 @@ impl OpenManifest {
         Ok(())
     }
 
-    /// A uid that no file before had: from the one before, the generation and the wall clock.
+    /// Derives a new uid from the previous one, the generation and the wall clock.
     fn fresh_uid(&self, generation: u64) -> [u8; 16] {
         let before = self.file.uid.iter().fold(0_u64, |sum, byte| {
             sum.wrapping_mul(0x0100_0000_01b3)
@@ -330,7 +357,7 @@ impl OpenManifest {
     }
 }
 
-/// Where a generation lies until it is whole.
+/// The path of a generation until it is complete.
 fn unfinished_path(shard: ShardId) -> String {
     format!("{}/manifest.unfinished", core_dir(shard))
 }
@@ -338,6 +365,10 @@ fn unfinished_path(shard: ShardId) -> String {
 /// The bytes of a group with its padding.
 pub(crate) fn flat(group: &EncodedGroup) -> Vec<u8> {
     let mut bytes = group.pieces.concat();
+    assert!(
+        bytes.len() <= group.len as usize,
+        "padding never cuts a group"
+    );
     bytes.resize(group.len as usize, 0);
     bytes
 }

@@ -1,10 +1,10 @@
-//! What the manifest says, as state.
+//! The state that the manifest's records describe.
 //!
 //! Owns: applying records in order, and writing the state down again as a checkpoint.
-//! Never: looks at the files that the records name.
+//! Never: inspects the files that the records name.
 //! Invariants: applying the checkpoint of a state to an empty state gives the same state; segments of a log
 //! are sorted by base.
-//! Source: reliability.md 2.2, 2.3.
+//! Source: docs/design/storage.md#layout, docs/design/storage.md#invariants.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::format::manifest::{Record, Replacement};
 use crate::ids::LogId;
 use crate::log::epochs::EpochTable;
 
-/// Where a complete segment ends.
+/// The end of a sealed segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Seal {
     pub(crate) valid_end: u64,
@@ -33,7 +33,7 @@ pub(crate) struct SegmentState {
     pub(crate) uid: Uid,
     pub(crate) base: Offset,
     pub(crate) created_ms: i64,
-    /// Below it the segment is compacted; `None` if it was written record by record.
+    /// The offset up to which the segment is compacted, or `None` if it is not a result of compaction.
     pub(crate) clean_upto: Option<Offset>,
     /// `None` while groups may be added.
     pub(crate) seal: Option<Seal>,
@@ -62,12 +62,27 @@ pub(crate) struct JournalState {
 pub(crate) struct ManifestState {
     pub(crate) next_log: u64,
     pub(crate) logs: BTreeMap<LogId, LogState>,
-    /// In the order of their records.
+    /// The journal files in the order of their records.
     pub(crate) journals: Vec<JournalState>,
     /// Whether the last stop was orderly and no start followed.
     pub(crate) is_clean: bool,
     /// The generation that supersedes this one.
     pub(crate) switched_to: Option<u64>,
+}
+
+impl Seal {
+    /// The manifest record that gives segment `uid` this seal.
+    pub(crate) fn record(self, log: LogId, uid: Uid) -> Record {
+        Record::SegmentSeal {
+            log,
+            uid,
+            valid_end: self.valid_end,
+            upto: self.upto,
+            chain_after: self.chain_after,
+            max_timestamp: self.max_timestamp,
+            groups: self.groups,
+        }
+    }
 }
 
 impl LogState {
@@ -81,7 +96,7 @@ impl LogState {
         }
     }
 
-    /// Offsets below it lie in sealed segments, or nowhere any more.
+    /// Offsets below this one are in sealed segments or deleted.
     pub(crate) fn sealed_upto(&self) -> Offset {
         let seals = self
             .segments
@@ -96,8 +111,7 @@ impl LogState {
 }
 
 impl ManifestState {
-    /// Applies one record. Records about logs that do not exist (any more) change nothing: completions may
-    /// trail behind a drop.
+    /// Applies one record. A record about an unknown log is ignored, because a completion may follow the log's deletion.
     pub(crate) fn apply(&mut self, record: &Record) {
         match *record {
             Record::NextLog(next) => self.next_log = self.next_log.max(next.0),
@@ -155,6 +169,10 @@ impl ManifestState {
             });
         }
         for (id, log) in &self.logs {
+            debug_assert!(
+                id.0.saturating_add(1) <= self.next_log,
+                "a checkpoint reserves every log id (I13)"
+            );
             log.checkpoint(*id, &mut out);
         }
         out
@@ -163,6 +181,10 @@ impl ManifestState {
 
 impl SegmentState {
     fn replacement(&self) -> Option<Replacement> {
+        assert!(
+            self.clean_upto.is_none() || self.seal.is_some(),
+            "a compacted segment is sealed"
+        );
         let (clean_upto, seal) = self.clean_upto.zip(self.seal)?;
         Some(Replacement {
             uid: self.uid,
@@ -245,7 +267,7 @@ impl LogState {
         }
     }
 
-    /// A compacted segment takes the place of whatever begins in its range.
+    /// Replaces every segment that begins in the range of a compacted one.
     fn replace(&mut self, new: Replacement) {
         let is_outside = |old: &SegmentState| old.base < new.base || old.base >= new.upto;
         self.segments.retain(is_outside);
@@ -268,6 +290,10 @@ impl LogState {
     }
 
     fn checkpoint(&self, log: LogId, out: &mut Vec<Record>) {
+        debug_assert!(
+            self.segments.is_sorted_by_key(|segment| segment.base),
+            "segments stay sorted by base offset"
+        );
         out.push(Record::LogCreate { log, tp: self.tp });
         out.push(Record::LogStart {
             log,
@@ -291,23 +317,7 @@ impl LogState {
                 base,
                 created_ms,
             });
-            let Some(seal) = segment.seal else { continue };
-            let Seal {
-                valid_end,
-                upto,
-                chain_after,
-                max_timestamp,
-                groups,
-            } = seal;
-            out.push(Record::SegmentSeal {
-                log,
-                uid,
-                valid_end,
-                upto,
-                chain_after,
-                max_timestamp,
-                groups,
-            });
+            out.extend(segment.seal.map(|seal| seal.record(log, uid)));
         }
         for hole in self.holes.ranges() {
             out.push(Record::Damaged {

@@ -2,9 +2,9 @@
 //!
 //! Owns: the verdict on where a manifest ends: clean, torn or damaged.
 //! Never: chooses between generations; changes a file.
-//! Invariants: a group counts only with the right lineage, sequence, block and predecessor hash; a file
-//! that was not switched away from always has a zero block behind its last group.
-//! Source: reliability.md 2.4.
+//! Invariants: a group counts only with the right lineage, sequence, block and predecessor hash; a file that was not
+//! switched away from always has a zero block after its last group.
+//! Source: docs/design/recovery.md#verdicts.
 
 use model::ids::ShardId;
 use model::limits::BLOCK_BYTES;
@@ -24,11 +24,11 @@ pub(crate) const BLOCK: u64 = BLOCK_BYTES as u64;
 /// How a manifest file ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
-    /// With zeros.
+    /// Only zeros follow the last group.
     Clean,
-    /// With bytes that are no group and were never witnessed: a write that a crash cut off.
+    /// An invalid group follows that no mark covers.
     Torn,
-    /// With a group that was durable and is no more, or short of its length.
+    /// A durable group is corrupt or unreadable, or the file is truncated.
     Damaged(String),
 }
 
@@ -41,7 +41,7 @@ pub(crate) struct ManifestWalk {
     pub(crate) ending: Ending,
     pub(crate) groups: u64,
     pub(crate) records: u64,
-    /// What the newest group says of the journal.
+    /// The cross mark in the newest group.
     pub(crate) journal: CrossMark,
 }
 
@@ -97,7 +97,7 @@ pub(crate) fn walk<D: Disk>(
     Ok(walk)
 }
 
-/// What one step found.
+/// The result of one step.
 enum Step {
     /// The next group.
     Took,
@@ -111,9 +111,14 @@ impl ManifestWalk {
         stream: &mut FileStream<'_, D>,
         path: &str,
     ) -> Result<Step, RecoverError> {
+        assert!(
+            self.state.switched_to.is_none(),
+            "nothing is read after `Switched`"
+        );
         let position = self.file.position;
         let taken = group_at(stream, &self.file.uid, position).in_file(path)?;
         let Some(group) = taken else {
+            // `judge_end` decides whether this end is clean, torn or damaged.
             return Ok(Step::End);
         };
         let frame = group.frame;
@@ -134,17 +139,33 @@ impl ManifestWalk {
         self.file.position += len;
         self.file.next_seq += 1;
         self.file.last_hash = hash;
+        assert!(
+            self.file.position <= self.file.file_len,
+            "an accepted group lies inside the file"
+        );
         let is_last = found
             .iter()
             .any(|record| matches!(record, Record::Switched { .. }));
         Ok(if is_last { Step::End } else { Step::Took })
     }
 
-    /// Looks at everything behind the last group.
+    /// Classifies the bytes after the last valid group.
+    ///
+    /// | Case | Verdict |
+    /// | --- | --- |
+    /// | The last record is `Switched`, or only zeros follow. | Clean. |
+    /// | No whole block follows, or the file ends inside a group. | Truncated: the start is refused. |
+    /// | The device cannot read the place of the next group. | Unreadable: the start is refused. |
+    /// | A later header marks the next group durable. | Corrupt: the start is refused. |
+    /// | Any other bytes follow. | Torn: recovery writes a new generation. |
     fn judge_end<D: Disk>(
         &mut self,
         stream: &mut FileStream<'_, D>,
     ) -> Result<(), crate::disk::IoError> {
+        assert!(
+            self.file.next_seq == self.groups + 1,
+            "the accepted groups have no gap"
+        );
         if self.state.switched_to.is_some() {
             return Ok(());
         }
@@ -205,8 +226,13 @@ fn group_at<'s, D: Disk>(
     lineage: &Uid,
     position: u64,
 ) -> Result<Option<DecodedGroup<'s>>, crate::disk::IoError> {
+    debug_assert!(
+        position.is_multiple_of(BLOCK),
+        "groups are searched at block borders"
+    );
     let header = stream.bytes(position, FRAME_BYTES)?;
     let Ok((frame, len)) = Frame::peek(FrameKind::Manifest, header) else {
+        // The block is zero, torn or corrupt.
         return Ok(None);
     };
     let is_here = frame.lineage == *lineage && frame.block.checked_mul(BLOCK) == Some(position);

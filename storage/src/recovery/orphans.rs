@@ -1,11 +1,10 @@
 //! Files that nothing refers to any more, removed when they are old.
 //!
-//! Owns: which files those are, over all cores together.
-//! Never: removes a file that a manifest names, one of a kind it does not know, or anything in the
-//! quarantine; judges by anything but the file system's own time of the last change.
-//! Invariants: runs after every core was recovered and before any core serves; removes nothing while any core
-//! reports damage, because a record that was lost may have named the file.
-//! Source: reliability.md 2.3 I6.
+//! Owns: the choice of orphans across all cores.
+//! Never: removes a file that a manifest names, a file of an unknown kind, or a file in quarantine.
+//! Invariants: it runs after all cores are recovered and before any serves. It removes nothing while a core reports damage,
+//! because a lost record may have named the file.
+//! Source: docs/design/storage.md#invariants (I6).
 
 use std::collections::BTreeSet;
 
@@ -14,14 +13,14 @@ use super::finding::Severity;
 use super::recovered::Recovered;
 use crate::disk::{DirEntry, Disk};
 use crate::format::layout::{
-    PARTITIONS, journal_dir, parse_journal, parse_partition, parse_segment, parse_snapshot,
-    partition_dir,
+    PARTITIONS, QUARANTINE, journal_dir, parse_journal, parse_partition, parse_segment,
+    parse_snapshot, partition_dir,
 };
 
 /// Age below which a file is left alone.
 pub const ORPHAN_AGE_MS: i64 = 24 * 3_600_000;
 
-/// Removes what a creation or removal that a stop interrupted left over a day ago; gives the paths.
+/// Removes the orphans that have not changed for a day, and returns their paths.
 ///
 /// # Errors
 /// The device failed.
@@ -45,12 +44,20 @@ pub fn remove_orphans<D: Disk>(
         }
     }
     for path in &old {
+        debug_assert!(!path.starts_with(QUARANTINE), "files in quarantine stay");
+        debug_assert!(
+            cores
+                .iter()
+                .flat_map(|core| &core.journals)
+                .all(|named| named.path != *path),
+            "a named journal file is never removed (I6)"
+        );
         disk.remove(path).in_file(path)?;
     }
     Ok(old)
 }
 
-/// Directories with something that nothing refers to.
+/// The directories that contain orphans.
 fn suspects<D: Disk>(disk: &D, cores: &[Recovered]) -> Result<BTreeSet<String>, RecoverError> {
     let logs = cores.iter().flat_map(|core| &core.logs);
     let known: BTreeSet<_> = logs.map(|log| log.tp).collect();
@@ -69,7 +76,7 @@ fn suspects<D: Disk>(disk: &D, cores: &[Recovered]) -> Result<BTreeSet<String>, 
     Ok(suspects)
 }
 
-/// Whether a file was last changed long enough ago; false if nobody knows.
+/// Whether a file is old enough to remove. A file of unknown age is not.
 fn is_old(entry: &DirEntry, now_ms: i64) -> bool {
     let age = entry
         .changed_ms
@@ -90,6 +97,6 @@ fn is_orphan(path: &str, dir: &str, cores: &[Recovered]) -> bool {
         let is_journal_dir = journal_dir(core.shard) == dir;
         is_journal_dir || core.logs.iter().any(|log| partition_dir(log.tp) == dir)
     };
-    let mut said = cores.iter().flat_map(|core| &core.report.orphans);
-    said.any(|orphan| orphan == path) || !cores.iter().any(is_of)
+    let mut reported = cores.iter().flat_map(|core| &core.report.orphans);
+    reported.any(|orphan| orphan == path) || !cores.iter().any(is_of)
 }

@@ -1,9 +1,9 @@
-//! Producer state of one log from a snapshot and the batches behind it.
+//! Producer state of one log from a snapshot and the batches after it.
 //!
 //! Owns: deciding whether a snapshot belongs to this history; feeding batches to the table.
 //! Never: trusts a snapshot that the chain hash does not confirm (I9).
 //! Invariants: the table is that of a snapshot plus all batches from its offset on, or of all batches fed.
-//! Source: kafka.md 3.7, reliability.md I9.
+//! Source: docs/design/kafka.md#producer-state, docs/design/storage.md#invariants (I9).
 
 use model::ids::{ProducerEpoch, ProducerId};
 use model::limits::{PRODUCER_BATCHES_MAX, PRODUCERS_PER_PARTITION_MAX};
@@ -29,7 +29,7 @@ pub(crate) struct ProducerRebuild {
 }
 
 impl ProducerRebuild {
-    /// From a snapshot, or from nothing.
+    /// Starts from a snapshot, or from an empty table.
     pub(crate) fn new(snapshot: Option<ProducersFile>, now_ms: i64) -> Self {
         let is_confirmed = snapshot.is_none();
         let table = ProducerTable::default();
@@ -49,25 +49,33 @@ impl ProducerRebuild {
             .map_or(Offset::ZERO, |file| Offset::new(file.snapshot.upto))
     }
 
-    /// The next batch of the log, in order.
+    /// Applies the next batch of the log.
     pub(crate) fn feed(&mut self, batch: &ReadBatch) {
         let base = batch.info.base_offset;
         if base < self.from() {
             return;
         }
         self.reach(base, Some(batch.chain_before));
-        // When it was appended is not known; counting from now keeps it for a full period.
+        debug_assert!(
+            self.is_confirmed || self.is_refuted,
+            "the snapshot is judged before later batches count"
+        );
+        // The append time is unknown. Using the current time keeps the producer for a full expiration period.
         self.table
             .record(self.now_ms, (base, &batch.info), batch.marker);
     }
 
-    /// Tells the chain hash at an offset that is a batch boundary: the end of the log, for example.
+    /// Confirms or refutes the snapshot with the chain hash at a batch boundary.
     pub(crate) fn reach(&mut self, at: Offset, chain: Option<u64>) {
         if self.is_confirmed || self.is_refuted || at < self.from() {
             return;
         }
         match self.snapshot.as_ref() {
             Some(file) if file.snapshot.is_of(at, chain) => {
+                debug_assert!(
+                    self.table.is_empty(),
+                    "a snapshot overwrites no batch that was fed"
+                );
                 self.table = table_of(file);
                 self.is_confirmed = true;
             }
@@ -75,12 +83,12 @@ impl ProducerRebuild {
         }
     }
 
-    /// Whether there is no snapshot, or one whose history this is.
+    /// Whether the snapshot matches the log, or there is none.
     pub(crate) fn is_confirmed(&self) -> bool {
         self.is_confirmed
     }
 
-    /// Whether these last batches and this end of the log leave the snapshot without its history.
+    /// Whether the snapshot is still unconfirmed after these final batches and the log end.
     pub(crate) fn is_refuted_by(
         &self,
         tail: impl Iterator<Item = ReadBatch>,
@@ -97,6 +105,10 @@ impl ProducerRebuild {
 
     /// The table and the snapshot's offset, if the snapshot was confirmed or there was none.
     pub(crate) fn finish(self) -> Option<(ProducerTable, Option<Offset>)> {
+        assert!(
+            !(self.is_confirmed && self.is_refuted),
+            "a snapshot has one verdict"
+        );
         let upto = self
             .snapshot
             .as_ref()
@@ -106,6 +118,10 @@ impl ProducerRebuild {
 }
 
 fn table_of(file: &ProducersFile) -> ProducerTable {
+    assert!(
+        file.snapshot.producers.len() <= PRODUCERS_PER_PARTITION_MAX,
+        "`load_snapshot` has bounded the producers (I11)"
+    );
     let mut table = ProducerTable::default();
     let mut transactional = file.transactions.producers.iter().peekable();
     for producer in &file.snapshot.producers {
@@ -147,6 +163,7 @@ pub(crate) fn load_snapshot<D: Disk>(
     let path = snapshot_path(tp, upto);
     let len = disk.len(&path)?;
     let Some(len) = usize::try_from(len).ok().filter(|_| len <= FILE_BYTES_MAX) else {
+        // The length comes from disk and may be anything (I11).
         return Ok(None);
     };
     let bytes = match disk.read(&path, 0, len) {

@@ -1,19 +1,20 @@
 //! Recovery of one core at start.
 //!
-//! Owns: the order of the steps of reliability.md 2.5, for one core.
-//! Never: removes or changes a file that the manifest names before the manifest was told.
-//! Invariants: the clean stop is invalidated durably before anything else is changed (I8); verdicts become
-//! manifest records in one pass, so a crash in the middle leads to the same verdicts again.
-//! Source: reliability.md 2.4 to 2.6.
+//! Owns: the order of the steps of docs/design/recovery.md#steps, for one core.
+//! Never: removes or changes a file while the manifest names it.
+//! Invariants: the clean marker is invalidated before any log file is changed (I8). A crash during recovery leads to the
+//! same verdicts at the next start.
+//! Source: docs/design/recovery.md#verdicts, docs/design/recovery.md#steps, docs/design/recovery.md#damage.
 
 use std::collections::BTreeMap;
 
 use model::ids::ShardId;
+use model::invariant;
 use model::limits::BLOCK_BYTES;
 use model::offset::Offset;
 use model::prng::Prng;
 
-use super::examine::{Examined, Reading, examine};
+use super::examine::{Examined, Reading, examine, is_all_sealed};
 use super::failure::{InFile, RecoverError};
 use super::finding::{Finding, Findings, Severity};
 use super::journal_orphans::{OrphanJournals, readable};
@@ -35,8 +36,8 @@ use crate::format::manifest::Record;
 use crate::format::segment::FIRST_GROUP_POSITION;
 use crate::ids::LogId;
 
-/// Brings one core's files into a state from which a store can go on: every segment is sealed, every
-/// verdict is in the manifest. A core without files gets its first manifest.
+/// Prepares one core's files for a new store: it seals every segment and records every verdict in the manifest. A core
+/// without files gets its first manifest.
 ///
 /// `now_ms` is the wall clock in milliseconds.
 ///
@@ -68,18 +69,12 @@ pub fn recover<D: Disk>(
         return Err(error);
     }
     let mut manifest = OpenManifest::open(disk, (shard, now_ms), chosen)?;
-    let mut first = vec![Record::Started];
-    first.extend(orphan_journals.records());
-    if journals.next_log > manifest.state.next_log {
-        // Entries of a log whose creation was cut off: its id must not become another log's (I13).
-        first.push(Record::NextLog(LogId(journals.next_log)));
-    }
-    manifest.append(disk, &first)?;
+    record_start(disk, &mut manifest, &orphan_journals, &journals)?;
     let mut prng = Prng::new(seed_of(&manifest));
     let mut logs = Vec::with_capacity(scans.len());
     for (id, replay) in replays {
         let Some(scan) = scans.get_mut(&id) else {
-            continue;
+            invariant!("every replayed log was scanned");
         };
         logs.push(log_finish::finish(disk, scan, replay, (&mut prng, now_ms))?);
     }
@@ -90,14 +85,18 @@ pub fn recover<D: Disk>(
     if !records.is_empty() {
         manifest.append(disk, &records)?;
     }
-    put_away(disk, &scans, &orphan_journals)?;
+    debug_assert!(
+        is_all_sealed(&manifest.state),
+        "recovery seals or removes every open segment (I2)"
+    );
+    remove_leftovers(disk, &scans, &orphan_journals)?;
     remove_derived(disk, &scans, &logs)?;
     let unknown = orphan_journals.unknown.iter();
     let mut orphans: Vec<String> = unknown
         .map(|journal| journal_path(shard, &journal.file))
         .collect();
     for scan in scans.values() {
-        orphans.append(&mut settle_orphans(disk, scan)?);
+        orphans.append(&mut remove_empty_orphans(disk, scan)?);
     }
     let report = RecoveryReport {
         orphans,
@@ -114,7 +113,32 @@ pub fn recover<D: Disk>(
     })
 }
 
-/// For names of rescued segments: the manifest's newest hash is never the same twice.
+/// Writes the first manifest group of this start.
+fn record_start<D: Disk>(
+    disk: &mut D,
+    manifest: &mut OpenManifest,
+    orphan_journals: &OrphanJournals,
+    journals: &JournalScan,
+) -> Result<(), RecoverError> {
+    let mut first = vec![Record::Started];
+    first.extend(orphan_journals.records());
+    if journals.next_log > manifest.state.next_log {
+        // The journal has entries of a log whose creation record is lost. Its id must not be assigned again (I13).
+        first.push(Record::NextLog(LogId(journals.next_log)));
+    }
+    manifest.append(disk, &first)?;
+    debug_assert!(
+        !manifest.state.is_clean,
+        "the clean marker is invalidated before any log changes (I8)"
+    );
+    debug_assert!(
+        manifest.state.next_log >= journals.next_log,
+        "no id in the journal is assigned again (I13)"
+    );
+    Ok(())
+}
+
+/// The seed for the uids of rescued segments. The manifest's newest hash differs at every start.
 fn seed_of(manifest: &OpenManifest) -> u64 {
     let uid = manifest
         .file
@@ -124,12 +148,16 @@ fn seed_of(manifest: &OpenManifest) -> u64 {
     uid ^ manifest.file.last_hash
 }
 
-/// Files that the manifest does not name any more, now that it says so.
-fn put_away<D: Disk>(
+/// Removes or quarantines the files that the manifest no longer names.
+fn remove_leftovers<D: Disk>(
     disk: &mut D,
     scans: &BTreeMap<LogId, LogScan>,
     orphan_journals: &OrphanJournals,
 ) -> Result<(), RecoverError> {
+    assert!(
+        scans.values().all(|scan| scan.records.is_empty()),
+        "the manifest is written before files are removed (I6)"
+    );
     for leftover in scans.values().flat_map(|scan| &scan.leftovers) {
         match leftover {
             Leftover::Remove(path) => disk.remove(path).in_file(path)?,
@@ -146,7 +174,7 @@ fn put_away<D: Disk>(
     Ok(())
 }
 
-/// Derived files that describe nothing any more.
+/// Removes the stale snapshots and indexes.
 fn remove_derived<D: Disk>(
     disk: &mut D,
     scans: &BTreeMap<LogId, LogScan>,
@@ -154,7 +182,7 @@ fn remove_derived<D: Disk>(
 ) -> Result<(), RecoverError> {
     for log in logs {
         let Some(scan) = scans.get(&log.id) else {
-            continue;
+            invariant!("every recovered log was scanned");
         };
         let stale = scan
             .files
@@ -188,10 +216,13 @@ fn journals_of(shard: ShardId, state: &ManifestState) -> Vec<RecoveredJournal> {
     journals.collect()
 }
 
-/// Writes that the stop cut off at the end of a journal.
+/// Reports the torn write at the end of each lineage.
 pub(crate) fn report_torn(journals: &JournalScan, findings: &mut Findings) {
     for lineage in &journals.lineages {
-        let Some(at) = lineage.torn_at else { continue };
+        let Some(at) = lineage.torn_at else {
+            // This lineage ends cleanly.
+            continue;
+        };
         let path = lineage
             .files
             .last()
@@ -207,6 +238,7 @@ fn report(
     logs: &[RecoveredLog],
     mut findings: Findings,
 ) -> RecoveryReport {
+    assert!(logs.len() == scans.len(), "recovery drops no log");
     report_torn(journals, &mut findings);
     let tails = logs.iter().flat_map(|log| &log.tail);
     let tail_bytes: usize = tails.map(|(bytes, _)| bytes.len()).sum();
@@ -224,7 +256,7 @@ fn report(
     }
 }
 
-/// Whether a file is of a compaction that a stop cut off: it has no header yet, or everything in it is in segments that are there.
+/// Whether a file is the output of an interrupted compaction: it has no header yet, or existing segments cover its range.
 fn is_superseded<D: Disk>(
     disk: &D,
     scan: &LogScan,
@@ -238,6 +270,7 @@ fn is_superseded<D: Disk>(
         return Ok(true);
     }
     let Some(extra) = decode_extra(&blocks).ok().filter(|one| one.upto > base) else {
+        // The file is an ordinary segment, or its header is corrupt.
         return Ok(false);
     };
     let mut next = base.max(scan.state.log_start);
@@ -250,9 +283,12 @@ fn is_superseded<D: Disk>(
     Ok(next >= extra.upto)
 }
 
-/// Segments in the directory of a log that the manifest did not name, and files of no known kind. Segments
-/// that were still being prepared hold nothing and are removed; the others stay.
-fn settle_orphans<D: Disk>(disk: &mut D, scan: &LogScan) -> Result<Vec<String>, RecoverError> {
+/// Removes a log's orphan segments that are empty or superseded. Returns the other orphans, including files of an unknown
+/// kind.
+fn remove_empty_orphans<D: Disk>(
+    disk: &mut D,
+    scan: &LogScan,
+) -> Result<Vec<String>, RecoverError> {
     let is_named = |place: &&(Offset, Uid)| {
         scan.state
             .segments
@@ -262,7 +298,7 @@ fn settle_orphans<D: Disk>(disk: &mut D, scan: &LogScan) -> Result<Vec<String>, 
     let mut orphans = Vec::new();
     for (base, uid) in scan.files.segments.keys().filter(|place| !is_named(place)) {
         let path = segment_path(scan.state.tp, *base, uid);
-        // A block that cannot be read may hold something, and is no reason to refuse the rest.
+        // An unreadable block may hold data, so the file stays. The start continues.
         let first = readable(disk, &path, FIRST_GROUP_POSITION).in_file(&path)?;
         let is_left_over =
             first.is_some() && is_superseded(disk, scan, (*base, &path)).in_file(&path)?;

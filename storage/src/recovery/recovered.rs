@@ -1,12 +1,11 @@
-//! What recovery found out: everything a store needs to go on.
+//! The result of recovery: everything that a store needs to start.
 //!
 //! Owns: plain data.
 //! Never: refers to the directory it was read from except by path.
-//! Invariants: every segment here is sealed by a durable manifest record (I2); segments rise in offsets and
-//! do not overlap; the tail is contiguous in itself and starts at the end of the last segment, or behind a
-//! hole that follows it; `log_end` is the end of the tail, of the last segment or of the last hole,
-//! whichever is highest, and at least `log_start`.
-//! Source: reliability.md 2.5.
+//! Invariants: every segment has a durable seal (I2), and segments do not overlap. The tail (the batches that exist only in
+//! the journal) is contiguous. It starts at the end of the last segment or of a hole. `log_end` is the highest of these
+//! ends and at least `log_start`.
+//! Source: docs/design/recovery.md#steps.
 
 use std::ops::Range;
 
@@ -27,7 +26,7 @@ use crate::log::producers::ProducerTable;
 pub struct Recovered {
     /// The core.
     pub shard: ShardId,
-    /// Ids below this were given out (I13).
+    /// Ids below this one are used (I13).
     pub next_log: LogId,
     /// The manifest, ready for the next group.
     pub manifest: RecoveredManifest,
@@ -37,7 +36,7 @@ pub struct Recovered {
     pub logs: Vec<RecoveredLog>,
     /// Whether the stop before was orderly: nothing was scanned.
     pub is_clean: bool,
-    /// What an operator should know.
+    /// The findings and counters for the operator.
     pub report: RecoveryReport,
 }
 
@@ -52,7 +51,7 @@ pub struct RecoveredManifest {
     pub uid: Uid,
     /// Sequence of the next group.
     pub next_seq: u64,
-    /// Where the next group goes, multiple of 4096; zeros from there on.
+    /// The position of the next group, a multiple of 4096. Only zeros follow it.
     pub position: u64,
     /// Hash of the newest group, 0 if there is none.
     pub last_hash: u64,
@@ -78,13 +77,13 @@ pub struct RecoveredJournal {
 pub struct RecoveredLog {
     /// Its id.
     pub id: LogId,
-    /// Whose it is.
+    /// The partition.
     pub tp: TopicPartition,
     /// First readable offset.
     pub log_start: Offset,
     /// Sealed segments in offset order, all with at least one group.
     pub segments: Vec<SealedSegment>,
-    /// Sealed segments whose files are gone: the manifest goes on naming them until the log start passes.
+    /// Sealed segments whose files are missing. The manifest names them until the log start passes them.
     pub missing: Vec<SealedSegment>,
     /// Batches that live only in journals of earlier starts, to be carried forward.
     pub tail: Vec<(Bytes, BatchInfo)>,
@@ -104,11 +103,11 @@ pub struct RecoveredLog {
     pub chain: u64,
     /// Next offset to assign.
     pub log_end: Offset,
-    /// Whether something that was never witnessed as durable was cut off.
+    /// Whether a torn write was cut off.
     pub is_tail_unverified: bool,
 }
 
-/// What recovery did, for logs and metrics.
+/// A summary of recovery, for logs and metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecoveryReport {
     /// Damage, cuts and oddities, in the order of discovery; bounded.
@@ -119,7 +118,7 @@ pub struct RecoveryReport {
     pub orphans: Vec<String>,
     /// Segments that were read whole.
     pub segments_scanned: u64,
-    /// Bytes of them.
+    /// Their size in bytes.
     pub segment_bytes_scanned: u64,
     /// Journal groups replayed.
     pub journal_groups: u64,

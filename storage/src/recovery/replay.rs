@@ -1,16 +1,17 @@
 //! Second pass over the journals: entries become tails.
 //!
-//! Owns: what of a journal entry is new to a log, and what a gap means.
+//! Owns: the choice of the new batches in a journal entry, and the verdict on a gap.
 //! Never: counts a group that the first pass cut; changes a file.
-//! Invariants: offsets of a tail are dense inside a run; a run ends only at a hole; what a newer lineage
-//! wrote at an offset wins over an older one, because the newer start had already decided.
-//! Source: reliability.md 2.4, 2.5 step 6.
+//! Invariants: offsets are dense inside a run, and a run ends only at a hole. A newer lineage overrides an older one at the
+//! same offset.
+//! Source: docs/design/recovery.md#verdicts, docs/design/recovery.md#steps (step 6).
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
 use model::ids::TopicPartition;
+use model::invariant;
 use model::offset::Offset;
 
 use super::finding::{Finding, Findings, Severity};
@@ -37,10 +38,10 @@ pub(crate) struct Run {
     pub(crate) items: Vec<TailItem>,
 }
 
-/// Where an entry stands.
+/// The location of an entry.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EntryPlace<'p> {
-    /// Index of the lineage, rising with age.
+    /// The index of the lineage. A newer lineage has a higher index.
     pub(crate) lineage: usize,
     pub(crate) is_newest_lineage: bool,
     /// Whether groups before it were durable and cannot be read.
@@ -57,7 +58,7 @@ pub(crate) struct LogReplay {
     start: (Offset, Option<u64>),
     /// Next offset.
     pub(crate) end: Offset,
-    /// Chain hash there, if anything tells it.
+    /// The chain hash there, if it is known.
     pub(crate) chain: Option<u64>,
     pub(crate) runs: Vec<Run>,
     pub(crate) holes: Holes,
@@ -69,17 +70,17 @@ pub(crate) struct LogReplay {
     pub(crate) seen: Option<(usize, u64)>,
     /// Whether groups are lost that may have held its newest offsets.
     lost_end: Option<LostEnd>,
-    /// Whether its open segment was cut short or is gone.
-    pub(crate) is_cut_short: bool,
+    /// Whether its open segment is truncated or missing.
+    pub(crate) is_truncated: bool,
     stopped_in: Option<usize>,
 }
 
-/// In which lineage groups are lost that may have held the newest offsets of a log.
+/// The lineage whose lost groups may have held the newest offsets of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LostEnd {
-    /// In one that a start after it went on from.
+    /// A lineage that a later start has already recovered.
     Older,
-    /// In that of the last start.
+    /// The lineage of the last start.
     Newest,
 }
 
@@ -102,7 +103,7 @@ impl LogReplay {
             is_unverified: false,
             seen: None,
             lost_end: None,
-            is_cut_short: false,
+            is_truncated: false,
             stopped_in: None,
         };
         replay.skip_hole();
@@ -110,7 +111,18 @@ impl LogReplay {
     }
 
     /// Applies one entry.
-    pub(crate) fn apply(
+    ///
+    /// | Case | Verdict |
+    /// | --- | --- |
+    /// | The entry has another topic's tag. | Damage: it is ignored. |
+    /// | It contradicts batches of an older lineage. | Those batches are dropped. |
+    /// | It ends below the log end. | It is only compared with the segment. |
+    /// | A gap precedes it, after lost groups or a truncated segment. | The gap is a hole, and the entry counts. |
+    /// | A gap precedes it otherwise. | A segment write was torn: the log ends before the gap (I4). |
+    /// | Its batches do not match its offsets. | Damage: its offsets are a hole. |
+    /// | Its chain hash does not continue the log. | The log takes nothing more from this lineage. |
+    /// | It continues the log. | Its new batches join the tail. |
+    pub(crate) fn apply_entry(
         &mut self,
         entry: &AppendEntry,
         payload: &[u8],
@@ -136,11 +148,11 @@ impl LogReplay {
         if entry.first > self.end && !self.cross_gap(entry, place, findings) {
             return;
         }
-        self.take(entry, payload, place, findings);
+        self.accept_entry(entry, payload, place, findings);
     }
 
-    /// An entry whose group is damaged: if its table can be believed, its offsets are lost.
-    pub(crate) fn lose(
+    /// Turns an entry with a corrupt payload into a hole, if the entry fits the log.
+    pub(crate) fn lose_entry(
         &mut self,
         entry: &AppendEntry,
         place: &EntryPlace<'_>,
@@ -157,14 +169,19 @@ impl LogReplay {
         }
     }
 
-    /// Offsets below `upto` were given out in groups of which some are lost.
-    pub(crate) fn reach(&mut self, upto: Offset, place: &EntryPlace<'_>, findings: &mut Findings) {
+    /// Opens a hole up to `upto`, because lost groups assigned those offsets.
+    pub(crate) fn lose_upto(
+        &mut self,
+        upto: Offset,
+        place: &EntryPlace<'_>,
+        findings: &mut Findings,
+    ) {
         if upto > self.end && self.stopped_in != Some(place.lineage) {
             self.open_hole(upto, place, findings);
         }
     }
 
-    /// Nobody knows which offsets were given out last.
+    /// Notes that the log's last assigned offset is unknown.
     pub(crate) fn lose_end(
         &mut self,
         lost: LostEnd,
@@ -172,15 +189,18 @@ impl LogReplay {
         findings: &mut Findings,
     ) {
         let mut finding = Finding::new(Severity::Damage, path, what).of(self.tp);
-        // How many records were in them is what nobody knows.
+        // The number of lost records is unknown, so the finding has no count.
         finding.offset = Some(self.end);
         findings.push(finding);
         self.lost_end = Some(lost);
     }
 
-    /// Goes on where no offset that is lost can be, unless a start did so before.
+    /// Moves the log end past every offset that may be lost, unless an earlier start has done so.
     pub(crate) fn leave_lost_end(&mut self, epochs: &EpochTable) {
-        let Some(lost) = self.lost_end else { return };
+        let Some(lost) = self.lost_end else {
+            // The log end is known, which is the usual case.
+            return;
+        };
         let is_known = self.ends_in_known_hole();
         let was_used_since = lost == LostEnd::Newest && epochs.newest_start() >= Some(self.end);
         if is_known && !was_used_since {
@@ -192,9 +212,13 @@ impl LogReplay {
             self.new_holes.push(from..upto);
         }
         (self.end, self.chain) = (upto, None);
+        debug_assert!(
+            self.holes.covers(from, upto),
+            "every skipped offset is in a hole"
+        );
     }
 
-    /// Whether the log ends in a hole of this kind that the manifest has.
+    /// Whether the log ends in a hole that an earlier start recorded for an unknown end.
     fn ends_in_known_hole(&self) -> bool {
         let is_new = self.new_holes.iter().any(|hole| hole.end == self.end);
         let newest = self.holes.ranges().last();
@@ -204,9 +228,10 @@ impl LogReplay {
         is_one && !is_new
     }
 
-    /// The older lineage's batches go from the first one on that the entry tells otherwise.
+    /// Drops an older lineage's batches from the first one that this entry contradicts.
     fn yield_to_newer(&mut self, entry: &AppendEntry, payload: &[u8], place: &EntryPlace<'_>) {
         let Some(run) = self.runs.last().filter(|_| entry.first < self.end) else {
+            // The entry overlaps no replayed batch.
             return;
         };
         let mut batches = Vec::new();
@@ -215,6 +240,7 @@ impl LogReplay {
             return;
         }
         let Some(at) = first_difference(&run.items, &batches) else {
+            // The entry repeats the same batches, which a later start carried forward.
             return;
         };
         if run
@@ -230,10 +256,10 @@ impl LogReplay {
     fn cut_run(&mut self, at: usize) {
         let is_only_run = self.runs.len() == 1;
         let Some(run) = self.runs.last_mut() else {
-            return;
+            invariant!("a cut is chosen in the newest run");
         };
         let Some(item) = run.items.get(at) else {
-            return;
+            invariant!("a cut is chosen at an existing batch");
         };
         let (end, chain) = (item.read.info.base_offset, item.read.chain_before);
         run.items.truncate(at);
@@ -248,8 +274,8 @@ impl LogReplay {
         };
     }
 
-    /// Drops the batches at the end that are of an older epoch than the manifest gives their offsets: a start
-    /// had cut them, and deleted what came in their place.
+    /// Drops final batches whose epoch is older than the manifest's epoch at their offset. An earlier start cut them, and
+    /// their replacements have since been deleted.
     pub(crate) fn drop_stale(&mut self, epochs: &EpochTable) {
         let is_stale = |item: &TailItem| {
             let info = &item.read.info;
@@ -264,15 +290,19 @@ impl LogReplay {
         }
     }
 
-    /// An entry that segments or the tail have already: both must tell the same history.
+    /// Checks that an entry below the log end has the same chain hash as the segment.
     fn compare_covered(
         &self,
         entry: &AppendEntry,
         place: &EntryPlace<'_>,
         findings: &mut Findings,
     ) {
+        debug_assert!(
+            entry.last < self.end,
+            "an entry with new offsets is never skipped"
+        );
         let known = self.chains.get(&entry.first);
-        // An older start may have dropped what this entry says; only the newest lineage is evidence.
+        // A later start may have dropped an entry of an older lineage, so only the newest lineage is evidence.
         if place.is_newest_lineage && known.is_some_and(|chain| *chain != entry.chain_before) {
             let what = format!(
                 "the entry of offset {} contradicts the segment",
@@ -290,12 +320,15 @@ impl LogReplay {
         place: &EntryPlace<'_>,
         findings: &mut Findings,
     ) -> bool {
-        if place.is_behind_damage || self.is_cut_short {
+        assert!(
+            entry.first > self.end,
+            "only a real gap stops a replay or opens a hole"
+        );
+        if place.is_behind_damage || self.is_truncated {
             self.open_hole(entry.first, place, findings);
             return self.end <= entry.last;
         }
-        // They were on their way to a segment and never became durable, so nothing behind them was
-        // acknowledged (I4).
+        // The offsets in the gap were in a torn segment write, so no later offset was acknowledged (I4).
         self.stopped_in = Some(place.lineage);
         if place.is_newest_lineage {
             self.is_unverified = true;
@@ -310,6 +343,7 @@ impl LogReplay {
     }
 
     fn open_hole(&mut self, upto: Offset, place: &EntryPlace<'_>, findings: &mut Findings) {
+        assert!(upto >= self.end, "a hole never lowers the log end");
         let from = self.end;
         if self.holes.add(from, upto) {
             self.new_holes.push(from..upto);
@@ -330,16 +364,24 @@ impl LogReplay {
             self.end = behind;
             self.chain = None;
         }
+        debug_assert!(
+            self.holes.skip(self.end) == self.end,
+            "the log end is never inside a hole"
+        );
     }
 
-    /// Takes the batches of an entry from `end` on.
-    fn take(
+    /// Appends the batches of an entry from `end` on.
+    fn accept_entry(
         &mut self,
         entry: &AppendEntry,
         payload: &[u8],
         place: &EntryPlace<'_>,
         findings: &mut Findings,
     ) {
+        debug_assert!(
+            (entry.first..=entry.last).contains(&self.end),
+            "gaps and covered entries were handled before"
+        );
         let mut batches = Vec::new();
         let start = (entry.first, entry.chain_before);
         let outcome = split(payload, BatchDepth::Header, start, &mut batches);
@@ -356,12 +398,13 @@ impl LogReplay {
             false => batch.info.base_offset < self.end,
         });
         let Some(first) = batches.get(skipped) else {
-            return self.contradict(entry, place, findings);
+            // The log ends inside the entry's last batch, so the histories differ.
+            return self.reject_entry(entry, place, findings);
         };
         let is_joint = (is_first || first.info.base_offset == self.end)
             && self.chain.is_none_or(|chain| chain == first.chain_before);
         if !is_joint {
-            return self.contradict(entry, place, findings);
+            return self.reject_entry(entry, place, findings);
         }
         let skipped_bytes: usize = batches
             .iter()
@@ -369,7 +412,7 @@ impl LogReplay {
             .map(|batch| batch.info.len())
             .sum();
         let fresh = Bytes::copy_from_slice(payload.get(skipped_bytes..).unwrap_or(&[]));
-        self.push(batches.get(skipped..).unwrap_or(&[]), &fresh, place.lineage);
+        self.push_batches(batches.get(skipped..).unwrap_or(&[]), &fresh, place.lineage);
         self.skip_hole();
     }
 
@@ -378,7 +421,8 @@ impl LogReplay {
         self.runs.is_empty() && self.end == self.start.0 && self.chain.is_none()
     }
 
-    fn push(&mut self, batches: &[ReadBatch], bytes: &Bytes, lineage: usize) {
+    fn push_batches(&mut self, batches: &[ReadBatch], bytes: &Bytes, lineage: usize) {
+        assert!(!batches.is_empty(), "a run is never empty");
         let is_continued = self.runs.last().is_some_and(|run| {
             run.items
                 .last()
@@ -388,7 +432,7 @@ impl LogReplay {
             self.runs.push(Run::default());
         }
         let Some(run) = self.runs.last_mut() else {
-            return;
+            invariant!("a run was just continued or started");
         };
         let mut at = 0;
         for batch in batches {
@@ -402,10 +446,20 @@ impl LogReplay {
             self.end = batch.info.end_offset();
             self.chain = Some(batch.chain_after);
         }
+        assert!(at == bytes.len(), "the batches fill the copied bytes");
     }
 
     /// The entry does not continue the history that is known.
-    fn contradict(&mut self, entry: &AppendEntry, place: &EntryPlace<'_>, findings: &mut Findings) {
+    fn reject_entry(
+        &mut self,
+        entry: &AppendEntry,
+        place: &EntryPlace<'_>,
+        findings: &mut Findings,
+    ) {
+        assert!(
+            self.stopped_in != Some(place.lineage),
+            "a lineage stops once for each log"
+        );
         self.stopped_in = Some(place.lineage);
         if place.is_newest_lineage {
             self.is_unverified = true;

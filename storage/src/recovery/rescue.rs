@@ -1,12 +1,13 @@
-//! Batches in front of a hole: written to a segment of their own by recovery.
+//! Rescuing journal batches that precede a hole into a segment of their own.
 //!
 //! Owns: creating one sealed segment from batches that live only in journals.
-//! Never: runs unless a log has a hole behind such batches, which takes damage.
-//! Invariants: the file is durable before the manifest is told (I5); a tail is contiguous afterwards.
-//! Source: reliability.md 2.5 step 8, 2.6 (holed logs).
+//! Never: runs on an undamaged log.
+//! Invariants: the file is durable before the manifest names it (I5). The remaining tail is contiguous.
+//! Source: docs/design/recovery.md#steps (step 8), docs/design/recovery.md#damage (holed logs).
 
 use bytes::Bytes;
 use model::ids::TopicPartition;
+use model::invariant;
 use model::limits::BLOCK_BYTES;
 
 use super::failure::{InFile, RecoverError};
@@ -25,15 +26,15 @@ use crate::log::index::{IndexedGroup, SparseIndex};
 /// Bytes of batches in one group, unless a single batch is larger.
 const GROUP_PAYLOAD_MAX: usize = 1 << 20;
 
-/// Writes a run to a new segment; `None` if the run is empty.
+/// Writes a run to a new segment.
 pub(crate) fn write_segment<D: Disk>(
     disk: &mut D,
     (log, tp): (LogId, TopicPartition),
     run: &Run,
     (uid, now_ms): (Uid, i64),
-) -> Result<Option<SealedSegment>, RecoverError> {
+) -> Result<SealedSegment, RecoverError> {
     let (Some(first), Some(last)) = (run.items.first(), run.items.last()) else {
-        return Ok(None);
+        invariant!("replay keeps no empty run");
     };
     let base = first.read.info.base_offset;
     let path = segment_path(tp, base, &uid);
@@ -50,11 +51,11 @@ pub(crate) fn write_segment<D: Disk>(
     let mut index = SparseIndex::new(base, FIRST_GROUP_POSITION);
     let mut max_timestamp = -1;
     let mut groups = 0;
-    for items in cut(&run.items) {
+    for items in split_groups(&run.items) {
         let Some(group) = group_header(uid, groups, bytes.len() as u64, items) else {
-            continue;
+            invariant!("`split_groups` makes no empty group");
         };
-        // Rescued from files that are damaged: every byte is read.
+        // The batches come from damaged files, so the checksum is computed from every byte.
         let batches: Vec<&[u8]> = items.iter().map(|item| &*item.bytes).collect();
         let payload = GroupPayload::gathered(Bytes::from(batches.concat()));
         let position = bytes.len() as u64;
@@ -74,9 +75,13 @@ pub(crate) fn write_segment<D: Disk>(
         valid_end.is_multiple_of(BLOCK_BYTES as u64),
         "groups are whole blocks"
     );
+    assert!(
+        index.upto() == last.read.info.end_offset(),
+        "the segment holds the whole run"
+    );
     disk.create(&path, valid_end).in_file(&path)?;
     disk.write(&path, 0, &bytes).in_file(&path)?;
-    Ok(Some(SealedSegment {
+    Ok(SealedSegment {
         uid,
         path,
         base,
@@ -90,11 +95,12 @@ pub(crate) fn write_segment<D: Disk>(
         groups,
         created_ms: now_ms,
         index: Some(index),
-    }))
+    })
 }
 
 /// The manifest records that name such a segment.
 pub(crate) fn records_of(log: LogId, segment: &SealedSegment) -> [Record; 2] {
+    assert!(segment.groups > 0, "a rescued segment is never empty");
     let (uid, base, created_ms) = (segment.uid, segment.base, segment.created_ms);
     [
         Record::SegmentAdd {
@@ -115,8 +121,8 @@ pub(crate) fn records_of(log: LogId, segment: &SealedSegment) -> [Record; 2] {
     ]
 }
 
-/// Consecutive batches of at most a group each.
-fn cut(items: &[TailItem]) -> Vec<&[TailItem]> {
+/// Splits batches into runs that each fit a group.
+fn split_groups(items: &[TailItem]) -> Vec<&[TailItem]> {
     let mut groups = Vec::new();
     let (mut start, mut bytes) = (0, 0);
     for (at, item) in items.iter().enumerate() {
@@ -127,10 +133,15 @@ fn cut(items: &[TailItem]) -> Vec<&[TailItem]> {
         bytes += item.bytes.len();
     }
     groups.extend(items.get(start..));
+    debug_assert!(
+        groups.iter().map(|group| group.len()).sum::<usize>() == items.len(),
+        "every batch is in one group"
+    );
     groups
 }
 
 fn group_header(uid: Uid, number: u64, position: u64, items: &[TailItem]) -> Option<GroupHeader> {
+    assert!(position.is_multiple_of(BLOCK), "a group starts on a block");
     let (first, last) = (items.first()?, items.last()?);
     let timestamps = items.iter().map(|item| item.read.info.max_timestamp);
     Some(GroupHeader {

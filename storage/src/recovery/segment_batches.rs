@@ -1,10 +1,10 @@
 //! The batches of one group, checked against its header.
 //!
 //! Owns: splitting a verified payload into batches and recomputing the chain.
-//! Never: looks at records.
+//! Never: inspects records.
 //! Invariants: batches rise in offsets, fill the payload exactly, and give the header's offsets, epochs,
 //! count and chain.
-//! Source: reliability.md 2.2.
+//! Source: docs/design/storage.md#layout.
 
 use model::batch::{BatchInfo, Marker};
 use model::offset::Offset;
@@ -28,7 +28,7 @@ pub(crate) enum BatchDepth {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReadBatch {
     pub(crate) info: BatchInfo,
-    /// What it says if it ends a transaction.
+    /// The transaction marker, if the batch is one.
     pub(crate) marker: Option<Marker>,
     pub(crate) chain_before: u64,
     pub(crate) chain_after: u64,
@@ -71,6 +71,10 @@ pub(crate) fn split(
     (mut next, mut chain): (Offset, u64),
     out: &mut Vec<ReadBatch>,
 ) -> Result<(), FormatError> {
+    debug_assert!(
+        out.is_empty(),
+        "batches of different payloads are not mixed"
+    );
     let mut rest = payload;
     while !rest.is_empty() {
         let parsed = match depth {

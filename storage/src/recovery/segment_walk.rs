@@ -1,10 +1,10 @@
 //! Reading one segment group by group.
 //!
-//! Owns: the verdict on where a segment ends and what inside it is lost.
+//! Owns: the verdict on a segment's end and its lost offsets.
 //! Never: looks beyond the end that the manifest gives a sealed segment (I12); changes a file.
-//! Invariants: a group counts only with the right segment uid, block, number and checksums, and with batches
-//! that give its offsets and chain; nothing at or below the witness is cut.
-//! Source: reliability.md 2.4, 2.5 step 5.
+//! Invariants: a valid group has the right segment uid, block, number and checksums, and its batches match its header. No
+//! group at or below the segment mark is cut.
+//! Source: docs/design/recovery.md#verdicts, docs/design/recovery.md#steps (step 5).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -26,13 +26,13 @@ use crate::format::segment::{
 use crate::format::{FLAG_END_KEPT, FormatError, Uid};
 use crate::log::index::{IndexedGroup, SparseIndex};
 
-/// How far to look for groups behind one that is damaged, unless a witness tells of more.
+/// The distance searched after an invalid group, unless a mark proves that more groups exist.
 const LOOK_AHEAD_BYTES: u64 = 2 << 20;
 
 /// Groups of one log written at once.
 const INFLIGHT: u64 = GROUPS_INFLIGHT_MAX as u64;
 
-/// What is known of a segment before it is read.
+/// The facts known about a segment before it is read.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Expected<'e> {
     pub(crate) path: &'e str,
@@ -43,20 +43,20 @@ pub(crate) struct Expected<'e> {
     pub(crate) chain: Option<u64>,
     /// Number of the newest group that certainly was durable, and the offset after it.
     pub(crate) mark: Option<(u64, Offset)>,
-    /// Whether it was compacted: then its chain hashes are its own, and only those at its ends are of the log's history.
+    /// Whether the segment is compacted. Its inner chain hashes then differ from the log's history.
     pub(crate) is_compacted: bool,
-    /// Whether its writer kept the reach of groups ([`reach`]).
+    /// Whether the writer observed [`reach`].
     pub(crate) keeps_reach: bool,
-    /// A durable group from which on it is read, if that is enough.
+    /// The marked group at which the walk may start.
     pub(crate) resume: Option<Resume>,
-    /// Where the manifest says it ends.
+    /// The seal in the manifest.
     pub(crate) seal: Option<Seal>,
     /// Offsets whose chain hash is wanted.
     pub(crate) points: Option<&'e BTreeSet<Offset>>,
     pub(crate) depth: BatchDepth,
 }
 
-/// A group that certainly was durable and need not be preceded by what it follows.
+/// A marked group at which the walk may start.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Resume {
     pub(crate) place: GroupPlace,
@@ -70,16 +70,16 @@ pub(crate) struct Resume {
 /// A segment that was read.
 #[derive(Clone, Debug)]
 pub(crate) struct WalkedSegment {
-    /// Where it ends.
+    /// The end that the walk found.
     pub(crate) seal: Seal,
-    /// Of all its groups; `None` if it was not read from the start.
+    /// The index, or `None` if the walk did not start at the first group.
     pub(crate) index: Option<SparseIndex>,
     /// Offsets that were durable and cannot be read.
     pub(crate) lost: Vec<Range<Offset>>,
-    /// Whether something behind its end was never witnessed and does not count.
-    pub(crate) is_cut: bool,
-    /// Whether the file was cut short, so that nobody knows how far it went.
-    pub(crate) is_cut_short: bool,
+    /// Whether a torn write follows the end.
+    pub(crate) is_torn: bool,
+    /// Whether the file is truncated, so that its true end is unknown.
+    pub(crate) is_truncated: bool,
     /// End of the prepared zeros that follow its end.
     pub(crate) zeroed_upto: u64,
     pub(crate) first_epoch: Option<LeaderEpoch>,
@@ -97,6 +97,10 @@ pub(crate) fn walk_segment<D: Disk>(
     findings: &mut Findings,
     visit: &mut dyn FnMut(&ReadBatch),
 ) -> Result<WalkedSegment, IoError> {
+    assert!(
+        expected.seal.is_none() || expected.mark.is_none(),
+        "a seal replaces the segment mark"
+    );
     let stream = FileStream::open(disk, expected.path)?;
     let mut walker = Walker {
         upto_position: expected
@@ -121,8 +125,8 @@ pub(crate) fn walk_segment<D: Disk>(
             },
             index: Some(SparseIndex::new(expected.base, FIRST_GROUP_POSITION)),
             lost: Vec::new(),
-            is_cut: false,
-            is_cut_short: false,
+            is_torn: false,
+            is_truncated: false,
             zeroed_upto: FIRST_GROUP_POSITION,
             first_epoch: None,
             chains: BTreeMap::new(),
@@ -131,15 +135,15 @@ pub(crate) fn walk_segment<D: Disk>(
             bytes: 0,
         },
     };
-    walker.header()?;
+    walker.check_header()?;
     walker.note_chain(expected.base, expected.chain);
     if let Some(resume) = &expected.resume {
         walker.resume(resume)?;
     }
-    while walker.step(visit)? {}
-    walker.note_cut_short()?;
+    while walker.read_next_group(visit)? {}
+    walker.note_truncated()?;
     walker.note_zeros()?;
-    walker.finish();
+    walker.check_end();
     Ok(walker.out)
 }
 
@@ -147,7 +151,7 @@ struct Walker<'w, 'e, D> {
     stream: FileStream<'w, D>,
     expected: &'e Expected<'e>,
     findings: &'w mut Findings,
-    /// End of what may hold groups.
+    /// The end of the part that may hold groups.
     upto_position: u64,
     position: u64,
     /// Number of the next group.
@@ -163,7 +167,7 @@ struct Walker<'w, 'e, D> {
 }
 
 impl<D: Disk> Walker<'_, '_, D> {
-    fn header(&mut self) -> Result<(), IoError> {
+    fn check_header(&mut self) -> Result<(), IoError> {
         let blocks = self.stream.bytes(0, 2 * BLOCK_BYTES)?;
         let wanted = (self.expected.uid, self.expected.tp, self.expected.base);
         let problem = match SegmentHeader::decode_either(blocks) {
@@ -175,14 +179,21 @@ impl<D: Disk> Walker<'_, '_, D> {
             Err(error) => Some(error.to_string()),
         };
         if let Some(what) = problem {
-            self.find(Severity::Damage, 0, what);
+            self.report_finding(Severity::Damage, 0, what);
         }
         Ok(())
     }
 
-    /// Goes on with a durable group instead of the first, if it is in its place and whole, and all epochs before it are
-    /// known.
+    /// Skips to the marked group if it is valid and all epochs before it are known.
     fn resume(&mut self, resume: &Resume) -> Result<(), IoError> {
+        assert!(
+            self.expected.depth == BatchDepth::Header,
+            "a check skips no group"
+        );
+        assert!(
+            self.number == 0,
+            "a walk skips ahead only before its first group"
+        );
         let Resume {
             place,
             number,
@@ -190,6 +201,7 @@ impl<D: Disk> Walker<'_, '_, D> {
             epoch,
         } = *resume;
         let Ok((header, _)) = self.group_at(place.position)? else {
+            // The marked group is invalid, so the walk starts at the first group.
             return Ok(());
         };
         if (header.number, header.last) != (number, last) || header.first_epoch > epoch {
@@ -203,11 +215,11 @@ impl<D: Disk> Walker<'_, '_, D> {
         Ok(())
     }
 
-    /// Takes the next group; false at the end.
-    fn step(&mut self, visit: &mut dyn FnMut(&ReadBatch)) -> Result<bool, IoError> {
+    /// Reads the next group. Returns false at the end.
+    fn read_next_group(&mut self, visit: &mut dyn FnMut(&ReadBatch)) -> Result<bool, IoError> {
         match self.group_at(self.position)? {
             Ok((header, len)) if header.number == self.number => {
-                self.take(&header, len, visit);
+                self.accept_group(&header, len, visit);
                 Ok(true)
             }
             _ => self.pass_damage(visit),
@@ -219,6 +231,10 @@ impl<D: Disk> Walker<'_, '_, D> {
         &mut self,
         position: u64,
     ) -> Result<Result<(GroupHeader, u64), FormatError>, IoError> {
+        debug_assert!(
+            position.is_multiple_of(BLOCK),
+            "groups are searched at block borders"
+        );
         let (what, why) = ("segment group", "it ends beyond the segment");
         let head = self.stream.bytes(position, GROUP_HEADER_BYTES)?;
         let len = match GroupHeader::peek(head) {
@@ -236,10 +252,18 @@ impl<D: Disk> Walker<'_, '_, D> {
         }))
     }
 
-    fn take(&mut self, header: &GroupHeader, len: u64, visit: &mut dyn FnMut(&ReadBatch)) {
+    fn accept_group(&mut self, header: &GroupHeader, len: u64, visit: &mut dyn FnMut(&ReadBatch)) {
+        debug_assert!(
+            self.batches.len() == header.batches as usize,
+            "the batches belong to the group that was verified last"
+        );
+        assert!(
+            self.position + len <= self.upto_position,
+            "no group after the seal is accepted (I12)"
+        );
         if self.chain.is_some_and(|chain| chain != header.chain_before) {
             let what = "the chain hash does not continue the history before it";
-            self.find(Severity::Damage, self.position, what.to_owned());
+            self.report_finding(Severity::Damage, self.position, what.to_owned());
         }
         self.note_chain(header.first, Some(header.chain_before));
         let batches = std::mem::take(&mut self.batches);
@@ -275,7 +299,15 @@ impl<D: Disk> Walker<'_, '_, D> {
         };
     }
 
-    /// The next group is not there: goes on behind what is lost, or ends (then false).
+    /// Handles an invalid group: continues after the loss, or returns false to end the walk.
+    ///
+    /// | Case | Verdict |
+    /// | --- | --- |
+    /// | No valid group follows, and no mark or seal covers this one. | The end. Non-zero bytes are torn. |
+    /// | No valid group follows, but a mark or seal covers this one. | Corrupt: `check_end` records the hole. |
+    /// | A valid group follows, and the whole gap is proven durable. | Corrupt: a hole, and the walk continues. |
+    /// | A valid group follows a write that may have been in flight. | Torn: the rest is cut off. |
+    /// | The same, but the gap starts with lost groups whose end no mark gives. | A hole, and the walk continues. |
     fn pass_damage(&mut self, visit: &mut dyn FnMut(&ReadBatch)) -> Result<bool, IoError> {
         let marked = self.marked_numbers();
         let limit = match marked > self.number {
@@ -294,26 +326,27 @@ impl<D: Disk> Walker<'_, '_, D> {
         // A group was written only when all but the last few before it were known durable.
         let durable = marked.max((newest + 1).saturating_sub(INFLIGHT));
         let Ok((header, len)) = self.group_at(next)? else {
+            // A failing device may return other bytes on this second read.
             return Ok(false);
         };
-        // Only a witness tells where lost offsets end; without one nothing behind them is given up.
+        // Only a mark gives the end of the lost offsets. Without one, the later groups are kept.
         let is_lost_end_known = self.number >= durable || marked >= durable;
         if header.number > durable && is_lost_end_known {
-            self.out.is_cut = true;
+            assert!(header.number >= marked, "a marked group is never cut");
+            self.out.is_torn = true;
             let what = "groups follow a write that was cut off; they were never acknowledged";
-            self.find(Severity::Repairable, self.position, what.to_owned());
+            self.report_finding(Severity::Repairable, self.position, what.to_owned());
             return Ok(false);
         }
-        self.lose(header.first, header.number);
+        self.lose_groups(header.first, header.number);
         self.position = next;
         self.chain = None;
-        self.take(&header, len, visit);
+        self.accept_group(&header, len, visit);
         Ok(true)
     }
 
-    /// How far from here to look for a group if the one here is missing. Zeros directly behind the newest witnessed group
-    /// are a write that never came: the writer keeps the reach, so a group beyond it would mean that two were durable after
-    /// the last witness. Anything else may be more than one.
+    /// The distance to search after an invalid group. Zeros directly after the marked group mean one write that never
+    /// arrived, so the next group is within [`reach`]. Any other bytes may hide several groups.
     fn look_ahead(&mut self) -> Result<u64, IoError> {
         let reach = reach(self.longest).saturating_add(BLOCK);
         let block = self.stream.bytes(self.position, BLOCK_BYTES)?;
@@ -325,20 +358,20 @@ impl<D: Disk> Walker<'_, '_, D> {
         })
     }
 
-    /// Bytes behind the last group that no witness names are a write that the stop cut off.
+    /// Reports a torn write if non-zero bytes follow the last group and no mark covers them.
     fn note_torn(&mut self, marked: u64) -> Result<(), IoError> {
         let is_open = self.expected.seal.is_none() && self.number >= marked;
         let block = self.stream.bytes(self.position, BLOCK_BYTES)?;
         if is_open && !is_zero(block) {
-            self.out.is_cut = true;
+            self.out.is_torn = true;
             let what = "the last write was cut off by the stop; it was never acknowledged";
-            self.find(Severity::Repairable, self.position, what.to_owned());
+            self.report_finding(Severity::Repairable, self.position, what.to_owned());
         }
         Ok(())
     }
 
-    /// Zeros follow the last group of an open segment that is whole.
-    fn note_cut_short(&mut self) -> Result<(), IoError> {
+    /// Reports an open segment that lacks the unused block after its last group.
+    fn note_truncated(&mut self) -> Result<(), IoError> {
         let len = self.stream.len();
         let head = self.stream.bytes(self.position, GROUP_HEADER_BYTES)?;
         let is_inside = GroupHeader::peek(head).is_ok_and(|(header, group)| {
@@ -346,21 +379,21 @@ impl<D: Disk> Walker<'_, '_, D> {
         });
         let is_short = self.position + BLOCK > len || is_inside;
         if is_short && self.is_end_kept && self.expected.seal.is_none() {
-            self.out.is_cut_short = true;
+            self.out.is_truncated = true;
             let number = self.number;
             let what = format!("the file is cut short: groups from {number} on may be missing");
-            self.find(Severity::Damage, len, what);
+            self.report_finding(Severity::Damage, len, what);
         }
         Ok(())
     }
 
-    /// Prepared zeros behind the last group. What follows a torn write is left for whoever wants to look at it, and what
-    /// lies in front of a known end is no surplus.
+    /// Finds the preallocated zeros that may be trimmed. A torn write stays for inspection, and nothing before a known end
+    /// is trimmed.
     fn note_zeros(&mut self) -> Result<(), IoError> {
         let sealed_end = self.expected.seal.map_or(0, |seal| seal.valid_end);
         let is_end = self.number >= self.marked_numbers() && self.position >= sealed_end;
         let block = self.stream.bytes(self.position, BLOCK_BYTES)?;
-        let is_prepared = !block.is_empty() && is_zero(block) && !self.out.is_cut;
+        let is_prepared = !block.is_empty() && is_zero(block) && !self.out.is_torn;
         // A block that the device refuses reads as zeros.
         let is_read = self.stream.unreadable.count == 0;
         self.out.zeroed_upto = match is_end && is_prepared && is_read {
@@ -382,6 +415,10 @@ impl<D: Disk> Walker<'_, '_, D> {
 
     /// Position of the first valid group from `position` on that can follow.
     fn find_group(&mut self, position: u64, limit: u64) -> Result<Option<u64>, IoError> {
+        assert!(
+            limit <= self.upto_position,
+            "the search stops at the seal (I12)"
+        );
         let mut at = position;
         while at < limit {
             if let Ok((header, _)) = self.group_at(at)?
@@ -397,6 +434,10 @@ impl<D: Disk> Walker<'_, '_, D> {
 
     /// Highest number of the valid groups from `position` on.
     fn newest_number(&mut self, position: u64, limit: u64) -> Result<u64, IoError> {
+        assert!(
+            position >= self.position,
+            "only later groups prove a group durable"
+        );
         let (mut at, mut newest) = (position, self.number);
         while at < limit {
             at += match self.group_at(at)? {
@@ -410,7 +451,7 @@ impl<D: Disk> Walker<'_, '_, D> {
         Ok(newest)
     }
 
-    fn lose(&mut self, upto: Offset, number: u64) {
+    fn lose_groups(&mut self, upto: Offset, number: u64) {
         let from = self.out.seal.upto;
         let what = format!(
             "groups {} to {} were durable and cannot be read",
@@ -428,8 +469,15 @@ impl<D: Disk> Walker<'_, '_, D> {
         }
     }
 
-    /// Compares the end with what the seal or the witness promise.
-    fn finish(&mut self) {
+    /// Compares the end with the seal or the segment mark.
+    fn check_end(&mut self) {
+        assert!(
+            self.out
+                .index
+                .as_ref()
+                .is_none_or(|index| index.end() == self.out.seal.valid_end),
+            "index and seal describe the same end"
+        );
         let promised = match (self.expected.seal, self.expected.mark) {
             (Some(seal), _) => Some((seal.groups, seal.upto)),
             (None, Some((number, upto))) => Some((number.saturating_add(1), upto)),
@@ -438,12 +486,12 @@ impl<D: Disk> Walker<'_, '_, D> {
         if let Some((groups, upto)) = promised
             && (self.number < groups || self.out.seal.upto < upto)
         {
-            self.lose(upto, groups.max(self.number + 1));
+            self.lose_groups(upto, groups.max(self.number + 1));
         }
         if let Some(first) = self.stream.unreadable.first {
             let count = self.stream.unreadable.count;
             let what = format!("{count} blocks cannot be read from the device");
-            self.find(Severity::Damage, first, what);
+            self.report_finding(Severity::Damage, first, what);
         }
         if let Some(seal) = self.expected.seal.filter(|_| self.expected.is_compacted) {
             self.out.seal.chain_after = seal.chain_after;
@@ -453,7 +501,7 @@ impl<D: Disk> Walker<'_, '_, D> {
         });
         if is_other && self.out.seal.groups > 0 {
             let what = "the chain hash at its end is not the sealed one";
-            self.find(Severity::Damage, self.position, what.to_owned());
+            self.report_finding(Severity::Damage, self.position, what.to_owned());
         }
     }
 
@@ -470,7 +518,7 @@ impl<D: Disk> Walker<'_, '_, D> {
         }
     }
 
-    fn find(&mut self, severity: Severity, position: u64, what: String) {
+    fn report_finding(&mut self, severity: Severity, position: u64, what: String) {
         let finding = Finding::new(severity, self.expected.path, what);
         self.findings
             .push(finding.at(position).of(self.expected.tp));

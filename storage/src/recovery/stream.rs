@@ -1,18 +1,18 @@
 //! Reading a file front to back in large pieces.
 //!
-//! Owns: one window over one file; what to do about sectors that cannot be read.
-//! Never: holds more than one piece plus the structure that is being looked at.
+//! Owns: one window over one file, and the handling of unreadable sectors.
+//! Never: holds more than one piece plus the structure being decoded.
 //! Invariants: a block that the device refuses reads as zeros, which no checksum accepts, and is counted.
-//! Source: reliability.md 2.5 (bounded memory), 2.6 (read errors are bisected).
+//! Source: docs/design/recovery.md#steps (bounded memory), docs/design/recovery.md#damage (read errors are bisected).
 
 use model::limits::BLOCK_BYTES;
 
 use crate::disk::{Disk, IoError};
 
-/// Bytes of one read at most, while a file is read on and on.
+/// The maximum size of one sequential read.
 pub(crate) const PIECE_BYTES: usize = 1 << 20;
 
-/// Bytes of the first read at a place: often no more is wanted there.
+/// The size of the first read at a new position. Often nothing more is needed there.
 const FIRST_PIECE_BYTES: usize = 32 << 10;
 
 /// Blocks the device refused to read.
@@ -31,7 +31,7 @@ pub(crate) struct FileStream<'a, D> {
     len: u64,
     start: u64,
     window: Vec<u8>,
-    /// Bytes that the window had at first when it was last filled.
+    /// The size of the last read. It doubles while reading is sequential.
     piece: usize,
     /// Blocks the device refused to read.
     pub(crate) unreadable: Unreadable,
@@ -64,6 +64,10 @@ impl<'a, D: Disk> FileStream<'a, D> {
         if !self.holds(position, len) {
             self.fill(position, len)?;
         }
+        debug_assert!(
+            self.start <= position,
+            "the window starts at or before the request"
+        );
         let from = usize::try_from(position.saturating_sub(self.start)).unwrap_or(usize::MAX);
         let upto = from.saturating_add(len).min(self.window.len());
         Ok(self.window.get(from..upto).unwrap_or(&[]))
@@ -74,8 +78,12 @@ impl<'a, D: Disk> FileStream<'a, D> {
         position >= self.start && position.saturating_add(len as u64) <= end
     }
 
-    /// Keeps what the window has from `position` on and reads further.
+    /// Moves the window to `position`, keeping the bytes that it already has.
     fn fill(&mut self, position: u64, len: usize) -> Result<(), IoError> {
+        debug_assert!(
+            !self.holds(position, len),
+            "bytes in the window are not read again"
+        );
         let end = self.start + self.window.len() as u64;
         if !self.window.is_empty() && (self.start..=end).contains(&position) {
             self.piece = self.piece.saturating_mul(2).min(PIECE_BYTES);
@@ -103,6 +111,7 @@ impl<'a, D: Disk> FileStream<'a, D> {
     }
 
     fn read_piece(&mut self, at: u64, wanted: usize) -> Result<Vec<u8>, IoError> {
+        assert!(wanted > 0, "an empty piece means the end of the file");
         if at >= self.len {
             return Ok(Vec::new());
         }
@@ -113,7 +122,7 @@ impl<'a, D: Disk> FileStream<'a, D> {
         }
     }
 
-    /// Block by block, with zeros for those that cannot be read.
+    /// Reads block by block, and substitutes zeros for unreadable blocks.
     fn read_blocks(&mut self, at: u64, wanted: usize) -> Vec<u8> {
         let left = usize::try_from(self.len - at)
             .unwrap_or(usize::MAX)
@@ -131,6 +140,10 @@ impl<'a, D: Disk> FileStream<'a, D> {
                 }
             }
         }
+        assert!(
+            piece.len() == left,
+            "zeros keep later blocks at their positions"
+        );
         piece
     }
 }

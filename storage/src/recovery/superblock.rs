@@ -1,10 +1,10 @@
-//! Whose directory this is: opening it, or formatting an empty one.
+//! Opening a data directory, or formatting an empty one.
 //!
 //! Owns: the verdict on the two superblock slots; writing them.
 //! Never: formats a directory that holds anything.
-//! Invariants: a slot appears only whole (written aside, then renamed); a slot that is there and cannot be
-//! read may be the newer one, so the directory is not used then.
-//! Source: reliability.md 2.5 step 1.
+//! Invariants: a slot is written under a temporary name and then renamed. A corrupt slot may be the newer one, so it makes
+//! the directory unusable.
+//! Source: docs/design/recovery.md#steps (step 1).
 
 use model::ids::BrokerId;
 use model::limits::BLOCK_BYTES;
@@ -14,13 +14,13 @@ use crate::format::layout::{SUPERBLOCK_A, SUPERBLOCK_B};
 use crate::format::superblock::Superblock;
 use crate::format::{FORMAT_VERSION, FormatError, Uid};
 
-/// Where a slot is written before it gets its name.
+/// The temporary name of a slot.
 const UNFINISHED: &str = "superblock.unfinished";
 
 /// Entries of a directory that do not make it non-empty: file systems and locks put them there.
 const IGNORED: [&str; 2] = ["lost+found", UNFINISHED];
 
-/// What a directory is formatted for, or expected to be.
+/// The identity for a new directory, or the one expected of an existing directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FormatRequest {
     /// Identity for a new directory, random.
@@ -43,7 +43,7 @@ pub enum SuperblockError {
     Io {
         /// Path.
         file: String,
-        /// What the device said.
+        /// The device's error.
         source: IoError,
     },
     /// There are files but no superblock.
@@ -57,9 +57,9 @@ pub enum SuperblockError {
     Newer {
         /// Path.
         file: String,
-        /// In the slot.
+        /// The version in the slot.
         found: u32,
-        /// By this build.
+        /// The newest version that this build reads.
         supported: u32,
     },
     /// A slot cannot be read and may be the newer one.
@@ -67,7 +67,7 @@ pub enum SuperblockError {
     Unreadable {
         /// Path.
         file: String,
-        /// Why.
+        /// The decoding error.
         source: FormatError,
     },
     /// The two slots name different directories.
@@ -78,17 +78,17 @@ pub enum SuperblockError {
         "the data directory is laid out for {formatted} data cores; start with {formatted}, not {requested}"
     )]
     OtherShards {
-        /// In the superblock.
+        /// The value in the superblock.
         formatted: u16,
-        /// Asked for.
+        /// The requested value.
         requested: u16,
     },
     /// Formatted for another broker.
     #[error("the data directory belongs to broker {formatted}, this is broker {requested}")]
     OtherBroker {
-        /// In the superblock.
+        /// The value in the superblock.
         formatted: BrokerId,
-        /// Asked for.
+        /// The requested value.
         requested: BrokerId,
     },
 }
@@ -118,6 +118,7 @@ pub fn open_or_format<D: Disk>(
         source,
     })?;
     let Some(found) = read_superblock(disk)? else {
+        // The directory is not formatted yet.
         return format(disk, request);
     };
     if found.shards != request.shards {
@@ -214,7 +215,15 @@ fn write_slot<D: Disk>(
     file: &str,
     superblock: &Superblock,
 ) -> Result<(), SuperblockError> {
+    assert!(
+        [SUPERBLOCK_A, SUPERBLOCK_B].contains(&file),
+        "the rename replaces only a superblock"
+    );
     let block = superblock.encode();
+    debug_assert!(
+        Superblock::decode(&block) == Ok(*superblock),
+        "the next start can read the slot"
+    );
     let outcome = disk
         .remove(UNFINISHED)
         .and_then(|()| disk.create(UNFINISHED, block.len() as u64))

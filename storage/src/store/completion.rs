@@ -1,122 +1,64 @@
-//! What ended I/Os mean.
+//! Routing completed I/O to the part that asked for it.
 //!
-//! Owns: the one place where outcomes are taken apart.
-//! Never: tries a failed write again (A10).
-//! Invariants: lack of room is never fatal; every other failed write or creation is; a failed read is damage.
-//! Source: architecture.md A10, reliability.md 2.7.
+//! Owns: the routing, and the order of the steps when a completion concerns several parts.
+//! Never: retries a failed write (A10).
+//! Invariants: a creation that lacks space is not fatal. Every other failed creation or write is. A failed read is damage.
+//! Source: ARCHITECTURE.md#invariants (A10), docs/design/storage.md#disk-failures.
 
 use model::fatal::{Fatal, Reason};
+use model::invariant;
 use model::time::Now;
 
 use super::Store;
-use super::journal::FilePhase;
-use super::manifest::Then;
+use super::stop::StopPhase;
 use crate::disk::IoError;
-use crate::format::layout::journal_path;
-use crate::ids::FileKey;
+use crate::ids::{IoId, LogId, SegmentAt};
+use crate::io::IoOutcome;
 use crate::io::outbox::Purpose;
-use crate::io::{FileOp, IoOutcome};
-
-/// How something that changes the device ended.
-enum Ended {
-    Done(u64),
-    NoRoom,
-}
+use crate::log::Durability;
+use crate::manifest::Then;
+use crate::schedule::StoreEvent;
+use crate::segments::Segments;
+use crate::segments::derived::DerivedFiles;
 
 impl Store {
-    pub(super) fn complete(
-        &mut self,
-        now: Now,
-        purpose: Purpose,
-        outcome: IoOutcome,
-    ) -> Result<(), Fatal> {
+    /// Handles the completion of an I/O operation.
+    ///
+    /// # Errors
+    /// A write or flush failed (A10). The process must end.
+    pub fn handle_io(&mut self, now: Now, id: IoId, outcome: IoOutcome) -> Result<(), Fatal> {
+        let unknown = || {
+            Fatal::new(
+                Reason::InvariantBroken,
+                format!("unknown completion {}", id.0),
+            )
+        };
+        let purpose = self.shared.outbox.complete(id).ok_or_else(unknown)?;
         match purpose {
-            Purpose::Read(number) => self.read_done(now, number, outcome),
-            Purpose::IndexLoad(at) => self.index_loaded(at, &outcome),
-            Purpose::IndexScan(at, file) => {
-                self.end_file_use(file);
-                self.index_scanned(at, &outcome);
+            Purpose::JournalHead(_)
+            | Purpose::JournalGroup(_)
+            | Purpose::ManifestOpen
+            | Purpose::ManifestHead(_)
+            | Purpose::ManifestGroup
+            | Purpose::SegmentGroup(..) => self.complete_write(now, purpose, &outcome)?,
+            Purpose::JournalCreate(_)
+            | Purpose::ManifestCreate(_)
+            | Purpose::SegmentCreate(_)
+            | Purpose::SegmentExtend(..) => self.complete_allocation(now, purpose, &outcome)?,
+            Purpose::Read(_) | Purpose::IndexLoad(_) | Purpose::IndexScan(..) => {
+                let (reader, mut sources) = self.reader(now);
+                reader.handle_io(&mut sources, purpose, outcome);
             }
-            Purpose::SegmentOpen(at) => match outcome {
-                IoOutcome::Failed(error) => self.segment_open_failed(now, at, error)?,
-                IoOutcome::Written | IoOutcome::Bytes(_) => self.segment_opened(now, at),
-                IoOutcome::Done { .. } | IoOutcome::Space { .. } | IoOutcome::Compacted(_) => {
-                    self.segment_opened(now, at)
-                }
-            },
+            Purpose::SegmentOpen(at) => self.complete_open(now, at, &outcome)?,
+            Purpose::Compact(id) => self.complete_compaction(now, id, outcome),
+            Purpose::Space => self.complete_space_poll(now, &outcome),
+            Purpose::Trim => self.segments.trim_next_recovered(&mut self.shared),
             Purpose::Derived | Purpose::Cleanup => {}
-            Purpose::GiveBack => self.give_back_next(),
-            Purpose::Compact(id) => self.compacted(now, id, outcome),
-            Purpose::Space => match outcome {
-                IoOutcome::Space { free, total } => self.space_reported(now, free, total),
-                IoOutcome::Written | IoOutcome::Bytes(_) => self.space_unknown(now),
-                IoOutcome::Done { .. } | IoOutcome::Compacted(_) | IoOutcome::Failed(_) => {
-                    self.space_unknown(now)
-                }
-            },
-            Purpose::JournalCreate(_) | Purpose::ManifestCreate(_) => {
-                self.complete_create(now, purpose, &outcome)?;
-            }
-            Purpose::SegmentCreate(_) | Purpose::SegmentExtend(..) => {
-                self.complete_create(now, purpose, &outcome)?;
-            }
-            Purpose::ManifestOpen | Purpose::ManifestHead(_) | Purpose::ManifestGroup => {
-                self.complete_write(now, purpose, &outcome)?;
-            }
-            Purpose::JournalHead(_) | Purpose::JournalGroup(_) => {
-                self.complete_write(now, purpose, &outcome)?;
-            }
-            Purpose::SegmentGroup(..) => self.complete_write(now, purpose, &outcome)?,
         }
         self.run_follow_ups(now);
         Ok(())
     }
 
-    /// Ends of operations that may lack room.
-    fn complete_create(
-        &mut self,
-        now: Now,
-        purpose: Purpose,
-        outcome: &IoOutcome,
-    ) -> Result<(), Fatal> {
-        let ended = match outcome {
-            IoOutcome::Failed(IoError::NoSpace) => Ended::NoRoom,
-            IoOutcome::Failed(error) => return Err(failed(purpose, *error)),
-            IoOutcome::Done { len } => Ended::Done(*len),
-            IoOutcome::Written
-            | IoOutcome::Bytes(_)
-            | IoOutcome::Space { .. }
-            | IoOutcome::Compacted(_) => Ended::Done(0),
-        };
-        if matches!(ended, Ended::NoRoom) {
-            self.space.fail(now.instant);
-        }
-        if let Purpose::SegmentCreate(_) = purpose {
-            self.end_create(now);
-        }
-        match (purpose, ended) {
-            (Purpose::JournalCreate(key), Ended::Done(_)) => self.journal_created(key),
-            (Purpose::JournalCreate(key), Ended::NoRoom) => self.journal_create_failed(key),
-            (Purpose::ManifestCreate(_), Ended::Done(_)) => self.manifest.created(),
-            (Purpose::ManifestCreate(_), Ended::NoRoom) => {
-                self.manifest.create_failed(&mut self.outbox);
-            }
-            (Purpose::SegmentCreate(at), Ended::Done(_)) => self.segment_created(at),
-            (Purpose::SegmentCreate(at), Ended::NoRoom) => self.segment_create_failed(at),
-            (Purpose::SegmentExtend(at, file), ended) => {
-                self.end_file_use(file);
-                let len = match ended {
-                    Ended::Done(len) => Some(len),
-                    Ended::NoRoom => None,
-                };
-                self.segment_extended(at, len);
-            }
-            (other, _) => return Err(unexpected(other)),
-        }
-        Ok(())
-    }
-
-    /// Ends of durable writes.
     fn complete_write(
         &mut self,
         now: Now,
@@ -126,94 +68,220 @@ impl Store {
         if let IoOutcome::Failed(error) = outcome {
             return Err(failed(purpose, *error));
         }
+        let shared = &mut self.shared;
         match purpose {
-            Purpose::JournalHead(key) => self.journal_headed(key),
-            Purpose::JournalGroup(seq) => self.journal_written(seq),
-            Purpose::ManifestOpen => self.manifest.opened(),
-            Purpose::ManifestHead(_) => self.manifest.filled(&mut self.outbox),
-            Purpose::ManifestGroup => self.manifest.written(&mut self.outbox),
+            Purpose::JournalHead(key) => self
+                .journal
+                .handle_header_written(&mut shared.manifest, key),
+            Purpose::JournalGroup(seq) => self.complete_journal_group(seq),
+            Purpose::ManifestOpen => shared.manifest.handle_opened(),
+            Purpose::ManifestHead(_) => shared
+                .manifest
+                .handle_checkpoint_written(&mut shared.outbox),
+            Purpose::ManifestGroup => shared.manifest.handle_group_written(&mut shared.outbox),
             Purpose::SegmentGroup(at, file, number) => {
-                self.end_file_use(file);
-                self.segment_written(now, at, number);
+                self.segments.end_file_use(shared, file);
+                self.complete_segment_group(now, at, number);
             }
-            other => return Err(unexpected(other)),
+            other => invariant!("{other:?} is not routed as a write"),
         }
         Ok(())
     }
 
-    fn journal_created(&mut self, key: FileKey) {
-        if let Some(file) = self.journal.files.get_mut(&key) {
-            file.phase = FilePhase::Spare;
-        }
-    }
-
-    fn journal_create_failed(&mut self, key: FileKey) {
-        if let Some(file) = self.journal.files.remove(&key) {
-            let path = journal_path(self.config.shard, &file.uid);
-            self.outbox.file(Purpose::Cleanup, FileOp::Remove { path });
-        }
-    }
-
-    /// Writes queued manifest records, or the next generation.
-    pub(super) fn seal_manifest(&mut self, now: Now) {
-        self.manifest.may_grow = self.space.may_allocate();
-        if self.manifest.wants_successor() {
-            let (uid, records_now) = (self.prng.bytes16(), self.checkpoint_len());
-            self.manifest
-                .create_successor(&mut self.outbox, uid, records_now);
-        }
-        self.manifest.seal(&mut self.outbox);
-        if self.manifest.wants_checkpoint() {
-            let records = self.checkpoint();
-            self.manifest.fill(&mut self.outbox, &records);
-        }
-        self.manifest.is_mark_due |= self.stop.is_leaving();
-        self.manifest
-            .schedule_mark_group(&mut self.outbox, now.instant);
-    }
-
-    /// Carries out what waited for manifest records that are durable now.
-    fn run_follow_ups(&mut self, now: Now) {
-        while let Some(then) = self.manifest.poll_ready() {
-            self.follow_up(now, then);
-        }
-        if self.gated_at < self.manifest.durable_record() {
-            self.gated_at = self.manifest.durable_record();
-            self.release_gated();
-        }
-    }
-
-    fn follow_up(&mut self, now: Now, then: Then) {
-        match then {
-            Then::SegmentReady(at, file) => {
-                self.segment_ready(now, at, file);
-                self.end_if_stopping(now, at);
+    fn complete_journal_group(&mut self, seq: u64) {
+        self.journal
+            .handle_group_written(&mut self.shared.manifest, seq);
+        while let Some(mut touched) = self.journal.poll_released() {
+            for id in touched.drain(..) {
+                self.advance_log(id);
             }
-            Then::JournalPresent(key) => self.journal_present(key),
-            Then::JournalRetired(key) => self.journal_retired(key),
-            Then::LogStart(id, start) => self.log_start_moved(now, id, start),
-            Then::Remove(paths) => {
-                for path in paths {
-                    self.outbox.file(Purpose::Cleanup, FileOp::Remove { path });
+            self.journal.recycle_list(touched);
+        }
+        self.journal.retire_old_files(&mut self.shared.manifest);
+        self.journal.retire_files(&mut self.shared);
+    }
+
+    fn complete_segment_group(&mut self, now: Now, at: SegmentAt, number: u64) {
+        let id = at.log;
+        if self.shared.logs.get(&id).is_none() {
+            // The log was deleted while the group was in flight.
+            return;
+        }
+        Segments::handle_group_written(&mut self.shared, now.instant, at, number);
+        self.advance_log(id);
+        let (shared, journal) = (&mut self.shared, &mut self.journal);
+        let upto = shared.logs.live(id).segment_upto;
+        journal.unpin_files(shared, id, upto);
+        journal.retire_old_files(&mut shared.manifest);
+        journal.push_segment_mark(shared.logs.live(id));
+        self.segments.try_seal_segment(shared, journal, now, id);
+        shared.schedule.resume_flush(shared.logs.live_mut(id));
+    }
+
+    /// Raises the durable end of a log and tells the broker.
+    fn advance_log(&mut self, id: LogId) {
+        let shared = &mut self.shared;
+        let Some(log) = shared.logs.get_mut(&id) else {
+            // The log was deleted while its write was in flight.
+            return;
+        };
+        let durable_record = shared.manifest.durable_record();
+        if log.gate > durable_record {
+            shared.schedule.gate_log(log);
+        }
+        let flushed = log.flushed_upto;
+        let mut is_higher = log.advance(self.journal.durable_seq(), durable_record);
+        // Transaction markers count only once they are on the device, even in a memory-durable log.
+        is_higher |= log.config.durability == Durability::Memory && log.flushed_upto > flushed;
+        self.journal.release_carried(id, log.written_upto);
+        if is_higher {
+            shared.schedule.emit_advanced(log);
+        }
+        if log.snapshot.is_some() {
+            DerivedFiles::write_snapshot_if_durable(&mut shared.outbox, log);
+        }
+    }
+
+    /// Handles an operation that may fail for lack of space.
+    fn complete_allocation(
+        &mut self,
+        now: Now,
+        purpose: Purpose,
+        outcome: &IoOutcome,
+    ) -> Result<(), Fatal> {
+        let shared = &mut self.shared;
+        let len = match outcome {
+            IoOutcome::Failed(IoError::NoSpace) => None,
+            IoOutcome::Failed(error) => return Err(failed(purpose, *error)),
+            IoOutcome::Done { len } => Some(*len),
+            IoOutcome::Written
+            | IoOutcome::Bytes(_)
+            | IoOutcome::Space { .. }
+            | IoOutcome::Compacted(_) => Some(0),
+        };
+        if len.is_none() {
+            shared.space.note_failure(now.instant);
+        }
+        if let Purpose::SegmentCreate(_) = purpose {
+            self.segments
+                .release_create_slot(shared, &mut self.journal, now);
+        }
+        match (purpose, len) {
+            (Purpose::JournalCreate(key), Some(_)) => self.journal.handle_file_created(key),
+            (Purpose::JournalCreate(key), None) => {
+                self.journal.handle_create_failed(&mut shared.outbox, key)
+            }
+            (Purpose::ManifestCreate(_), Some(_)) => shared.manifest.handle_file_created(),
+            (Purpose::ManifestCreate(_), None) => {
+                shared.manifest.handle_create_failed(&mut shared.outbox)
+            }
+            (Purpose::SegmentCreate(at), Some(_)) => self.segments.handle_file_created(shared, at),
+            (Purpose::SegmentCreate(at), None) => self.segments.handle_create_failed(shared, at),
+            (Purpose::SegmentExtend(at, file), len) => {
+                self.segments.handle_extended(shared, (at, file), len)
+            }
+            (other, _) => invariant!("{other:?} is not routed as an allocation"),
+        }
+        Ok(())
+    }
+
+    fn complete_open(&mut self, now: Now, at: SegmentAt, outcome: &IoOutcome) -> Result<(), Fatal> {
+        let shared = &mut self.shared;
+        if let IoOutcome::Failed(error) = outcome {
+            self.reader.abandon_segment(at);
+            return self.segments.handle_open_failed(shared, now, at, *error);
+        }
+        let Some(file) = self.segments.handle_opened(shared, at) else {
+            // The segment was removed meanwhile. Its readers must ask again.
+            self.reader.abandon_segment(at);
+            shared.schedule.emit_readable(&mut shared.logs, at.log);
+            return Ok(());
+        };
+        let (reader, mut sources) = self.reader(now);
+        reader.handle_opened(&mut sources, at);
+        self.segments
+            .flush_log(&mut self.shared, &mut self.journal, now, at.log);
+        self.segments.end_file_use(&mut self.shared, file);
+        Ok(())
+    }
+
+    fn complete_compaction(&mut self, now: Now, id: LogId, outcome: IoOutcome) {
+        let shared = &mut self.shared;
+        if let Some(made) = self
+            .compactor
+            .handle_job_done(&shared.meters, now, id, outcome)
+        {
+            if shared.is_stopping || self.compactor.is_held(now) {
+                for segment in made {
+                    shared.outbox.remove_file(segment.path);
+                }
+            } else {
+                self.segments.install_compacted(shared, now, id, made);
+            }
+            self.reader.forget_lookups(id);
+            shared.schedule.emit_readable(&mut shared.logs, id);
+        }
+    }
+
+    fn complete_space_poll(&mut self, now: Now, outcome: &IoOutcome) {
+        let shared = &mut self.shared;
+        if let Some(alarm) = shared
+            .space
+            .handle_report(&shared.meters, now.instant, outcome)
+        {
+            shared.schedule.emit_event(StoreEvent::Alarm(alarm));
+        }
+        for id in shared.space.release_parked() {
+            if let Some(log) = shared.logs.get_mut(&id) {
+                shared.schedule.resume_flush(log);
+            }
+        }
+    }
+
+    /// Runs the steps that waited for manifest records that are now durable.
+    fn run_follow_ups(&mut self, now: Now) {
+        while let Some(then) = self.shared.manifest.poll_ready() {
+            self.run_follow_up(now, then);
+        }
+        let shared = &mut self.shared;
+        let durable_record = shared.manifest.durable_record();
+        if let Some(gated) = shared
+            .schedule
+            .release_gated(&mut shared.logs, durable_record)
+        {
+            for id in gated {
+                self.advance_log(id);
+                if let Some(log) = self.shared.logs.get_mut(&id) {
+                    self.shared.schedule.mark_dirty(log);
                 }
             }
-            Then::GiveBack(at) => self.give_back(at),
-            Then::Stopped => self.stopped(),
         }
     }
 
-    /// Logs whose acknowledgements waited for the manifest.
-    fn release_gated(&mut self) {
-        let gated = std::mem::take(&mut self.gated);
-        for id in &gated {
-            if let Some(log) = self.logs.get_mut(id) {
-                log.listed.is_gated = false;
+    fn run_follow_up(&mut self, now: Now, then: Then) {
+        let (shared, journal) = (&mut self.shared, &mut self.journal);
+        match then {
+            Then::SegmentReady(at, file) => {
+                self.segments
+                    .handle_registered(shared, journal, now, (at, file));
+                // A segment that becomes active this late in a stop is sealed at once.
+                if self.stop == StopPhase::Sealing && shared.logs.get(&at.log).is_some() {
+                    self.segments.end_segment(shared, journal, now, at.log);
+                }
             }
-        }
-        // Those that still wait list themselves again.
-        for id in gated {
-            self.advance_log(id);
-            self.mark_dirty(id);
+            Then::JournalActive(key) => journal.handle_file_registered(shared, key),
+            Then::JournalRetired(key) => journal.handle_file_retired(shared, key),
+            Then::LogStart(id, start) => {
+                self.segments
+                    .handle_log_start(shared, journal, now, (id, start))
+            }
+            Then::Remove(paths) => {
+                for path in paths {
+                    shared.outbox.remove_file(path);
+                }
+            }
+            Then::Trim(at) => Segments::trim_segment(shared, at),
+            Then::Stopped => self.handle_clean_marker(),
         }
     }
 }
@@ -222,12 +290,5 @@ fn failed(purpose: Purpose, error: IoError) -> Fatal {
     Fatal::new(
         Reason::DiskWriteFailed,
         format!("{purpose:?} failed: {error}"),
-    )
-}
-
-fn unexpected(purpose: Purpose) -> Fatal {
-    Fatal::new(
-        Reason::InvariantBroken,
-        format!("{purpose:?} ended as something else"),
     )
 }

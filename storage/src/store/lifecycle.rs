@@ -1,76 +1,73 @@
-//! Birth, configuration, epochs and death of logs.
+//! Creating, configuring and deleting logs.
 //!
-//! Owns: which logs exist, and the manifest records that say so.
+//! Owns: the commands that change a log other than by an append, and their manifest records.
 //! Never: gives an id out twice (I13).
-//! Invariants: what the manifest's checkpoint says follows from the state here, at any moment.
-//! Source: reliability.md 2.2, 1.6 (epoch start), I6.
+//! Invariants: the state changes in the same call that queues its record, so a checkpoint is correct at any moment.
+//! Source: docs/design/storage.md#layout, docs/design/storage.md#invariants.
 
 use model::ids::TopicPartition;
 use model::offset::{LeaderEpoch, Offset};
 use model::time::Now;
-use smallvec::SmallVec;
 
 use super::Store;
-use super::journal::{FILES_MAX, FilePhase, JournalFile};
-use super::manifest::Then;
 use crate::format::layout::snapshot_path;
 use crate::format::manifest::Record;
 use crate::ids::LogId;
 use crate::log::LogConfig;
-use crate::log::segment::{Segment, SegmentPhase};
 use crate::log::state::Log;
+use crate::manifest::Then;
+use crate::schedule::StoreEvent;
+use crate::segments::Segments;
 
 impl Store {
-    /// Creates an empty log, or returns the existing one of that partition with the configuration applied.
+    /// Creates an empty log. If the partition already has one, applies the configuration and returns that log.
     pub fn create_log(&mut self, now: Now, tp: TopicPartition, config: LogConfig) -> LogId {
-        if let Some(id) = self.by_partition.get(&tp).copied() {
+        if let Some(id) = self.shared.logs.by_partition().get(&tp).copied() {
             self.configure(id, config);
             return id;
         }
-        let id = LogId(self.next_log);
-        self.next_log += 1;
+        let id = self.shared.logs.next_id();
         let mut log = Box::new(Log::new(id, tp, config));
         log.unflushed_since = now.instant;
-        log.birth = self.manifest.push(Record::LogCreate { log: id, tp });
+        log.birth = self.shared.manifest.push(Record::LogCreate { log: id, tp });
         log.gate = log.birth;
-        self.logs.insert(id, log);
-        self.by_partition.insert(tp, id);
+        self.shared.logs.insert(log);
         id
     }
 
-    /// Changes a log's configuration; durability applies to what is appended from now on.
+    /// Changes the configuration of a log, unless it was deleted. A new durability applies to later appends.
     pub fn configure(&mut self, id: LogId, config: LogConfig) {
-        let Some(log) = self.logs.get_mut(&id) else {
-            return;
-        };
-        if log.config == config {
-            return;
+        if let Some(log) = self.shared.logs.get_mut(&id)
+            && log.config != config
+        {
+            log.config = config;
+            if log.raise_stored() {
+                self.shared.schedule.emit_advanced(log);
+            }
+            self.shared.schedule.mark_dirty(log);
         }
-        log.config = config;
-        if log.raise_stored() {
-            self.emit_advanced(id);
-        }
-        self.mark_dirty(id);
     }
 
-    /// Takes note of what readers may see. Nothing above it is deleted, and later journal groups say so.
+    /// Raises the high watermark. Nothing above it is deleted, and later journal groups record it.
     ///
     /// # Panics
-    /// If that is not stored yet.
+    /// If `upto` is above the stored end.
     pub fn commit(&mut self, id: LogId, upto: Offset) {
-        let Some(log) = self.logs.get_mut(&id) else {
+        let Some(log) = self.shared.logs.get_mut(&id) else {
+            // The caller may hold the id of a deleted log.
             return;
         };
         assert!(upto <= log.stored_upto, "only what is stored is shown");
         log.committed_upto = log.committed_upto.max(upto);
         let visible = log.committed_upto;
-        log.producers.transactions_mut().settle(visible);
+        log.producers.transactions_mut().reveal_markers(visible);
     }
 
-    /// Starts a leader epoch at the present log end; durable before any append of that epoch is acknowledged.
-    /// An epoch that is not newer than the present one is ignored.
+    /// Starts a leader epoch at the log end. The epoch is durable before any of its appends is acknowledged. An epoch that
+    /// is not newer than the current one is ignored.
     pub fn start_epoch(&mut self, _now: Now, id: LogId, epoch: LeaderEpoch) {
-        let Some(log) = self.logs.get_mut(&id) else {
+        let Some(log) = self.shared.logs.get_mut(&id) else {
+            // The caller may hold the id of a deleted log.
             return;
         };
         if log.epochs.newest().is_some_and(|newest| epoch <= newest) {
@@ -83,151 +80,61 @@ impl Store {
             epoch,
             start: log.log_end,
         };
-        log.gate = self.manifest.push(record);
+        log.gate = self.shared.manifest.push(record);
+        debug_assert!(log.gate > log.birth, "a log is recorded before its epochs");
     }
 
-    /// Deletes a log: manifest record first, files later. Reads and appends fail from now on.
-    pub fn delete_log(&mut self, _now: Now, id: LogId) {
-        self.release_refs(id, Offset::MAX);
-        let Some(mut log) = self.logs.remove(&id) else {
+    /// Forgets the aborted transactions of a log. Readers of committed records then see their records.
+    pub fn forget_aborted(&mut self, id: LogId) {
+        if let Some(log) = self.shared.logs.get_mut(&id) {
+            log.producers.transactions_mut().trim(Offset::MAX);
+        }
+    }
+
+    /// Moves the log start to `before`, but not past the high watermark. [`StoreEvent::LogStartMoved`] reports that it is durable.
+    pub fn delete_records(&mut self, _now: Now, id: LogId, before: Offset) {
+        let Some(log) = self.shared.logs.get_mut(&id) else {
+            // The caller may hold the id of a deleted log.
             return;
         };
-        self.by_partition.remove(&log.partition);
-        self.unflushed_bytes -= log.unflushed_bytes;
-        self.unflushed_logs -= usize::from(log.unflushed_bytes > 0);
-        self.cache.remove_range(id, Offset::ZERO, Offset::MAX);
-        self.carried.remove(&id);
+        let before = before.min(log.committed_upto);
+        if before <= log.log_start {
+            self.shared
+                .schedule
+                .emit_event(StoreEvent::LogStartMoved(id));
+        } else {
+            Segments::request_log_start(&mut self.shared.manifest, log, before);
+        }
+    }
+
+    /// Deletes a log, if it exists. Reads and appends fail at once; the files go when the manifest record is durable (I6).
+    pub fn delete_log(&mut self, _now: Now, id: LogId) {
+        let shared = &mut self.shared;
+        if shared.logs.get(&id).is_none() {
+            return;
+        }
+        self.journal.unpin_files(shared, id, Offset::MAX);
+        self.journal.release_carried(id, Offset::MAX);
+        let mut log = shared.logs.remove(id);
+        let (partition, unflushed) = (log.partition, log.unflushed_bytes);
+        shared.schedule.release_bytes(&mut log, unflushed);
+        shared.cache.remove_range(id, Offset::ZERO, Offset::MAX);
         let mut paths = Vec::new();
-        for segment in std::mem::take(&mut log.segments) {
-            paths.append(&mut self.release_segment(log.partition, &segment));
+        for segment in log.segments {
+            paths.extend(
+                self.segments
+                    .release_segment(&mut shared.outbox, partition, segment),
+            );
         }
         paths.extend(
             log.snapshots
                 .iter()
-                .map(|upto| snapshot_path(log.partition, *upto)),
+                .map(|upto| snapshot_path(partition, *upto)),
         );
-        self.manifest
+        shared
+            .manifest
             .push_then(Record::LogDrop(id), Then::Remove(paths));
-        self.retire_old_files();
-        self.retire_files();
-    }
-
-    /// Everything the manifest has to say now.
-    pub(super) fn checkpoint(&self) -> Vec<Record> {
-        let len = usize::try_from(self.checkpoint_len()).unwrap_or(usize::MAX);
-        let mut records = Vec::with_capacity(len);
-        records.extend([Record::Started, Record::NextLog(LogId(self.next_log))]);
-        for id in self.by_partition.values() {
-            if let Some(log) = self.logs.get(id) {
-                log.checkpoint(&mut records);
-            }
-        }
-        for (lineage, file, number) in &self.journal.old_files {
-            records.push(Record::JournalAdd {
-                lineage: *lineage,
-                file: *file,
-                number: *number,
-            });
-        }
-        let files = self.journal.files.values();
-        let mut named: SmallVec<[&JournalFile; FILES_MAX]> =
-            files.filter(|file| is_named(file.phase)).collect();
-        named.sort_unstable_by_key(|file| file.number);
-        records.extend(named.into_iter().map(|file| Record::JournalAdd {
-            lineage: self.journal.lineage,
-            file: file.uid,
-            number: file.number,
-        }));
-        records
-    }
-
-    /// How many records a checkpoint would have, at most.
-    pub(super) fn checkpoint_len(&self) -> u64 {
-        let logs: usize = self.logs.values().map(|log| log.checkpoint_len()).sum();
-        let journals = self.journal.old_files.len() + self.journal.files.len();
-        u64::try_from(logs + journals + 2).unwrap_or(u64::MAX)
-    }
-}
-
-/// Whether the manifest names a journal file in this phase.
-fn is_named(phase: FilePhase) -> bool {
-    match phase {
-        FilePhase::Registering | FilePhase::Present | FilePhase::Full => true,
-        FilePhase::Creating | FilePhase::Spare | FilePhase::Heading | FilePhase::Retiring => false,
-    }
-}
-
-impl Log {
-    fn checkpoint_len(&self) -> usize {
-        let segments = 2 * (self.missing.len() + self.segments.len());
-        2 + self.epochs.iter().count() + segments + self.holes.len()
-    }
-
-    fn checkpoint(&self, records: &mut Vec<Record>) {
-        let log = self.id;
-        records.push(Record::LogCreate {
-            log,
-            tp: self.partition,
-        });
-        if self.log_start_wanted > Offset::ZERO {
-            records.push(Record::LogStart {
-                log,
-                offset: self.log_start_wanted,
-            });
-        }
-        records.extend(self.epochs.iter().map(|entry| Record::EpochStart {
-            log,
-            epoch: entry.epoch,
-            start: entry.start,
-        }));
-        for segment in self.missing.iter().chain(&self.segments) {
-            segment.checkpoint(log, records);
-        }
-        let holes = self.holes.iter();
-        records.extend(holes.map(|hole| Record::Damaged {
-            log,
-            from: hole.from,
-            upto: hole.upto,
-        }));
-    }
-}
-
-impl Segment {
-    fn checkpoint(&self, log: LogId, records: &mut Vec<Record>) {
-        let is_named = match self.phase {
-            SegmentPhase::Creating => false,
-            SegmentPhase::Registering | SegmentPhase::Active => true,
-            SegmentPhase::Sealing | SegmentPhase::Sealed => true,
-        };
-        if !is_named {
-            return;
-        }
-        if let Some(record) = self.replacement(log) {
-            records.push(record);
-            return;
-        }
-        let (uid, base, created_ms) = (self.uid, self.base, self.created_ms);
-        records.push(Record::SegmentAdd {
-            log,
-            uid,
-            base,
-            created_ms,
-        });
-        if self.is_sealed() {
-            records.push(self.seal_record(log));
-        }
-    }
-
-    /// The record that seals this segment.
-    pub(crate) fn seal_record(&self, log: LogId) -> Record {
-        Record::SegmentSeal {
-            log,
-            uid: self.uid,
-            valid_end: self.end,
-            upto: self.upto,
-            chain_after: self.chain,
-            max_timestamp: self.max_timestamp,
-            groups: self.durable_groups,
-        }
+        self.journal.retire_old_files(&mut shared.manifest);
+        self.journal.retire_files(shared);
     }
 }

@@ -1,192 +1,110 @@
-//! From what recovery found to a running store.
+//! Building a running store from the result of recovery.
 //!
 //! Owns: `Store::open`.
 //! Never: appends to a segment or journal file of an earlier start (I2).
-//! Invariants: batches that lived only in journals are written again before those journals go.
-//! Source: reliability.md 2.5 steps 6 to 8.
+//! Invariants: batches that exist only in old journal files are written again before those files retire.
+//! Source: docs/design/recovery.md#steps (steps 6 to 8).
 
-use std::collections::{BTreeMap, VecDeque};
-
-use model::offset::Offset;
-use model::prng::Prng;
-use model::table::Table;
-use model::time::Now;
-
-use super::derived::Desk;
-use super::index_load::IndexLoads;
-use super::journal::Journal;
-use super::manifest::{Manifest, ManifestFile};
-use super::open_files::OpenFiles;
-use super::read::Reads;
-use super::retention::RetentionCursor;
-use super::space::SpaceWatch;
-use super::stall::Watchdog;
-use super::stop::StopPhase;
-use super::timers::Timers;
-use super::{Store, StoreConfig};
-use crate::buffers::arena::{Arena, Gather};
-use crate::cache::BlockCache;
-use crate::format::chain;
-use crate::ids::{SegmentAt, SegmentKey};
-use crate::io::FileOp;
-use crate::io::outbox::{Outbox, Purpose};
-use crate::log::segment::{Segment, SegmentPhase};
-use crate::log::state::{Hole, Log};
-use crate::log::write_buffer::BufferedBatch;
-use crate::log::{LogConfig, SealedSegment};
-use crate::recovery::recovered::{Recovered, RecoveredLog, RecoveredManifest};
-use model::wire::Writer;
 use std::sync::Arc;
 
+use model::prng::Prng;
+use model::time::Now;
+
+use super::Store;
+use super::stop::StopPhase;
+use crate::buffers::arena::Arena;
+use crate::cache::BlockCache;
+use crate::config::StoreConfig;
+use crate::format::chain;
+use crate::io::FileOp;
+use crate::io::outbox::{Outbox, Purpose};
+use crate::io::space::FreeSpace;
+use crate::io::watchdog::Watchdog;
+use crate::journal::Journal;
+use crate::log::LogConfig;
+use crate::log::state::{Hole, Log};
+use crate::log::table::Logs;
+use crate::log::write_buffer::BufferedBatch;
+use crate::manifest::{Manifest, ManifestFile};
+use crate::read::Reader;
+use crate::recovery::recovered::{Recovered, RecoveredLog, RecoveredManifest};
+use crate::schedule::Schedule;
+use crate::segments::Segments;
+use crate::segments::compaction::Compactor;
+use crate::segments::retention::RetentionCursor;
+use crate::shared::Shared;
+
 impl Store {
-    /// A running store from what recovery found. Logs keep everything until the broker gives them their
-    /// configuration with [`Store::create_log`] or [`Store::configure`].
+    /// Builds a store from the result of recovery. A log keeps all its records until the broker configures it with
+    /// [`Store::create_log`] or [`Store::configure`].
     ///
     /// # Panics
-    /// If the configuration is for another core than the recovered one, or a size is no multiple of 4096.
+    /// If the configuration is for another core, or a journal size is not a multiple of 4096.
     #[must_use]
     pub fn open(config: StoreConfig, recovered: Recovered, now: Now) -> Self {
         assert!(
             config.shard == recovered.shard,
-            "a store goes on with its own core's files"
+            "a store continues with its own core's files"
         );
-        assert!(
-            config.journal_bytes.is_multiple_of(4_096),
-            "journal files are whole blocks"
-        );
-        assert!(
-            config.journal_first_bytes.is_multiple_of(4_096),
-            "journal files are whole blocks"
-        );
-        // Every start appends to the manifest, so its hash makes uids new even if the seed is not.
+        // Every start appends to the manifest, so its hash makes the uids new even if the seed repeats.
         let mut prng = Prng::new(config.seed ^ recovered.manifest.last_hash);
-        let mut journal = Journal::new(prng.bytes16());
-        let old = recovered.journals.iter();
-        journal.old_files = old
-            .map(|file| (file.lineage, file.file, file.number))
-            .collect();
+        let old_files = recovered.journals.iter();
+        let old_files = old_files.map(|file| (file.lineage, file.file, file.number));
+        let journal = Journal::new(&config, prng.bytes16(), old_files.collect());
         let mut outbox = Outbox::default();
         let file = manifest_file(&mut outbox, &recovered.manifest);
-        let manifest = Manifest::new(config.shard, config.manifest_bytes, file);
-        let mut store = Self::empty(now, config, prng, (journal, manifest, outbox));
-        store.next_log = recovered.next_log.0;
+        let shared = Shared {
+            logs: Logs::new(recovered.next_log),
+            schedule: Schedule::new(&config),
+            outbox,
+            manifest: Manifest::new(config.shard, config.manifest_bytes, file),
+            cache: BlockCache::new(config.cache_bytes_max),
+            space: FreeSpace::new(now, config.space),
+            prng,
+            meters: Arc::default(),
+            is_stopping: false,
+        };
+        let mut store = Self {
+            shared,
+            journal,
+            segments: Segments::new(&config),
+            reader: Reader::default(),
+            retention: RetentionCursor::new(now),
+            compactor: Compactor::default(),
+            watchdog: Watchdog::new(config.stall),
+            arena: Arena::default(),
+            stop: StopPhase::Running,
+        };
         for log in recovered.logs {
-            store.adopt(now, log);
+            store.adopt_log(now, log);
         }
-        store.retire_old_files();
-        store.give_back_next();
+        store.journal.retire_old_files(&mut store.shared.manifest);
+        store.segments.trim_next_recovered(&mut store.shared);
         store
     }
 
-    fn empty(
-        now: Now,
-        config: StoreConfig,
-        prng: Prng,
-        (journal, manifest, outbox): (Journal, Manifest, Outbox),
-    ) -> Self {
-        Self {
-            prng,
-            logs: Table::default(),
-            by_partition: BTreeMap::new(),
-            next_log: 0,
-            next_segment: 0,
-            outbox,
-            events: VecDeque::new(),
-            arena: Arena::default(),
-            gather: Gather::default(),
-            journal,
-            manifest,
-            cache: BlockCache::new(config.cache_bytes_max),
-            open_files: OpenFiles::new(config.open_files_max),
-            opening: BTreeMap::new(),
-            creates_under_way: 0,
-            create_queue: VecDeque::new(),
-            surplus: VecDeque::new(),
-            reads: Reads::default(),
-            index_loads: IndexLoads::default(),
-            dirty: VecDeque::new(),
-            flush_list: VecDeque::new(),
-            gated: Vec::new(),
-            gated_at: 0,
-            carried: BTreeMap::new(),
-            age_timers: Timers::default(),
-            memory_timers: Timers::default(),
-            unflushed_bytes: 0,
-            unflushed_logs: 0,
-            retention: RetentionCursor::new(now),
-            compactor: super::compaction::Compactor::default(),
-            space: SpaceWatch::new(now, config.space),
-            stall: Watchdog::new(config.stall),
-            stop: StopPhase::Running,
-            resumes: VecDeque::new(),
-            header: Writer::default(),
-            desk: Desk::default(),
-            scratch: Vec::new(),
-            searched: 0,
-            meters: Arc::default(),
-            config,
-        }
-    }
-
-    fn adopt(&mut self, now: Now, recovered: RecoveredLog) {
+    fn adopt_log(&mut self, now: Now, recovered: RecoveredLog) {
         let id = recovered.id;
         let mut log = Box::new(Log::new(id, recovered.tp, keep_everything()));
         log.adopt_offsets(&recovered);
         log.epochs = recovered.epochs;
         log.producers = recovered.producers;
-        let log_start = log.log_start;
-        log.producers.transactions_mut().trim(log_start);
+        log.producers.transactions_mut().trim(recovered.log_start);
         log.snapshots.extend(recovered.snapshot_upto);
-        // A snapshot may be older than the newest compaction.
+        // The snapshot may be older than the newest compaction.
         let clean = recovered.segments.iter();
         log.forget_aborted_below(clean.filter_map(|one| one.clean_upto).max());
         log.unflushed_since = now.instant;
-        for segment in &recovered.segments {
-            let key = SegmentKey(self.next_segment);
-            self.next_segment += 1;
-            let segment = adopt_segment(now, key, segment);
-            if segment.len > segment.end {
-                let segment = segment.key;
-                self.surplus.push_back(SegmentAt { log: id, segment });
-            }
-            log.segments.push_back(segment);
-        }
-        for segment in &recovered.missing {
-            let key = SegmentKey(self.next_segment);
-            self.next_segment += 1;
-            log.missing.push(adopt_segment(now, key, segment));
-        }
         log.adopt_tail(recovered.tail);
-        let carried = log.unflushed_bytes;
-        self.next_log = self.next_log.max(id.0 + 1);
-        self.by_partition.insert(log.partition, id);
-        if carried > 0 {
-            self.unflushed_bytes += carried;
-            self.unflushed_logs += 1;
-            self.carried.insert(id, log.log_end);
-        }
-        let indexes: Vec<(SegmentKey, usize)> = log
-            .segments
-            .iter()
-            .filter_map(|segment| Some((segment.key, segment.index.as_ref()?.entries().len())))
-            .collect();
-        self.logs.insert(id, log);
-        for (segment, entries) in indexes {
-            self.account_index(SegmentAt { log: id, segment }, entries);
-        }
-        self.mark_dirty(id);
-        self.arm_age_timer(id);
-        self.flush_if_large(id);
-    }
-
-    /// What is too large for the journal goes to a segment.
-    fn flush_if_large(&mut self, id: crate::ids::LogId) {
-        let Some(log) = self.logs.get(&id) else {
-            return;
-        };
-        if log.unflushed_bytes > model::limits::TAIL_FLUSH_BYTES {
-            self.want_flush(id);
-        }
+        self.journal.carry_log(&log);
+        self.shared.schedule.add_recovered_log(&mut log);
+        self.shared.logs.insert(log);
+        self.segments.adopt_segments(
+            &mut self.shared.logs,
+            now,
+            id,
+            (&recovered.segments, &recovered.missing),
+        );
     }
 }
 
@@ -238,11 +156,21 @@ impl Log {
             chain == self.chain || self.buffer.is_empty(),
             "the tail leads to the log's hash"
         );
+        debug_assert!(
+            self.buffer
+                .newest()
+                .is_none_or(|batch| batch.last.next() == self.log_end),
+            "the next append continues the recovered tail"
+        );
     }
 }
 
 /// The manifest file that recovery began, which the shell opens first of all.
 fn manifest_file(outbox: &mut Outbox, recovered: &RecoveredManifest) -> ManifestFile {
+    assert!(
+        recovered.next_seq > 1,
+        "recovery has written at least one group (I8)"
+    );
     let key = outbox.file_key();
     let path = recovered.path.clone();
     outbox.file(Purpose::ManifestOpen, FileOp::Open { file: key, path });
@@ -254,51 +182,19 @@ fn manifest_file(outbox: &mut Outbox, recovered: &RecoveredManifest) -> Manifest
         position: recovered.position,
         next_seq: recovered.next_seq,
         durable_seq: recovered.next_seq.saturating_sub(1),
-        // What recovery wrote last is witnessed by nothing yet.
+        // No mark covers the last group that recovery wrote.
         record_seq: recovered.next_seq.saturating_sub(1),
         marked_seq: recovered.next_seq.saturating_sub(2),
         prev_hash: recovered.last_hash,
     }
 }
 
-/// Until the broker says how long records are kept, they are kept.
+/// The configuration of a log until the broker sets one. It deletes nothing.
 fn keep_everything() -> LogConfig {
     LogConfig {
         retention_ms: None,
         retention_bytes: None,
         is_delete_policy: false,
         ..LogConfig::default()
-    }
-}
-
-pub(super) fn adopt_segment(now: Now, key: SegmentKey, recovered: &SealedSegment) -> Segment {
-    let is_ordered: bool = recovered.base <= recovered.upto && recovered.upto <= Offset::MAX;
-    assert!(is_ordered, "a segment's offsets rise");
-    Segment {
-        key,
-        uid: recovered.uid,
-        base: recovered.base,
-        phase: SegmentPhase::Sealed,
-        file: None,
-        is_opening: false,
-        closed_until: None,
-        is_extending: false,
-        is_end_known: true,
-        len: recovered.zeroed_upto,
-        position: recovered.valid_end,
-        next_group: recovered.groups,
-        durable_groups: recovered.groups,
-        upto: recovered.upto,
-        clean_upto: recovered.clean_upto,
-        end: recovered.valid_end,
-        newest_group: recovered.valid_end,
-        longest_group: 0,
-        max_timestamp: recovered.max_timestamp,
-        index: recovered.index.clone(),
-        is_index_loading: false,
-        created: now.instant,
-        created_ms: recovered.created_ms,
-        chain: recovered.chain_after,
-        rate_from: (recovered.valid_end, now.instant),
     }
 }

@@ -1,75 +1,67 @@
-//! The orderly stop: tails to segments, segments sealed, journal retired, clean marker last.
+//! The orderly stop: flush the write buffers, seal the segments, retire the journal, write the clean marker.
 //!
-//! Owns: the order of the stop.
-//! Never: writes the marker when anything is left that a start would have to replay (I8).
-//! Invariants: phases only go forward; a device without room ends the stop without a marker.
-//! Source: reliability.md I8.
+//! Owns: the order of these steps.
+//! Never: writes the marker while the next start would have anything to replay (I8).
+//! Invariants: phases only move forward. On a full device the stop ends without a marker.
+//! Source: docs/design/storage.md#invariants (I8).
 
 use model::time::Now;
 use model::transitions;
 
 use super::Store;
-use super::flush::FLUSHES_PER_ROUND_MAX;
-use super::journal::FilePhase;
-use super::manifest::Then;
-use crate::format::layout::journal_path;
-use crate::format::manifest::Record;
-use crate::ids::{FileKey, LogId, SegmentAt};
-use crate::io::FileOp;
-use crate::io::outbox::Purpose;
+use crate::ids::LogId;
 use crate::log::segment::SegmentPhase;
 use crate::log::state::Log;
+use crate::manifest::Then;
+use crate::schedule::FLUSHES_PER_ROUND_MAX;
 
 transitions! {
-    /// How far the stop is.
+    /// The progress of the stop.
     pub enum StopPhase {
-        /// Not asked for.
+        /// No stop was requested.
         Running => [Flushing],
-        /// Tails are written to segments.
+        /// Write buffers are being flushed.
         Flushing => [Sealing, Leaving],
-        /// Segments are sealed, journal files retired.
+        /// Segments are being sealed and journal files retired.
         Sealing => [Marking, Leaving],
-        /// The clean marker is on its way.
+        /// The clean marker is being written.
         Marking => [Leaving],
-        /// What is under way ends.
+        /// The store waits for its last I/O.
         Leaving => [Done],
-        /// Over.
+        /// The stop is complete.
         Done => [],
     }
 }
 
-impl StopPhase {
-    /// Whether nothing but what is under way is left.
-    pub(crate) fn is_leaving(self) -> bool {
-        self == Self::Leaving
-    }
-
-    /// Whether a stop was asked for.
-    pub(crate) fn is_begun(self) -> bool {
-        self != Self::Running
-    }
-}
-
 impl Store {
-    /// Starts an orderly stop: everything is written, files sealed, clean marker last.
+    /// Starts an orderly stop. Further calls have no effect.
     pub fn begin_shutdown(&mut self, _now: Now) {
-        if self.stop.is_begun() {
+        if self.shared.is_stopping {
             return;
         }
         self.stop.become_next(StopPhase::Flushing);
-        self.manifest.is_ending = true;
+        self.shared.is_stopping = true;
+        self.shared.manifest.begin_stop();
         for id in self.log_ids() {
-            self.want_flush(id);
+            self.shared
+                .schedule
+                .request_flush(self.shared.logs.live_mut(id));
         }
     }
 
-    fn log_ids(&self) -> Vec<LogId> {
-        self.by_partition.values().copied().collect()
+    /// Whether the orderly stop is complete.
+    #[must_use]
+    pub fn is_shut_down(&self) -> bool {
+        self.stop == StopPhase::Done
     }
 
-    /// Does what the stop allows now; called at the end of every round.
+    /// Advances the stop as far as possible.
     pub(super) fn proceed_stop(&mut self, now: Now) {
-        loop {
+        debug_assert!(
+            self.shared.is_stopping == (self.stop != StopPhase::Running),
+            "the parts know about a stop"
+        );
+        while self.shared.is_stopping {
             let before = self.stop;
             self.proceed_phase(now);
             if self.stop == before {
@@ -82,138 +74,110 @@ impl Store {
         match self.stop {
             StopPhase::Running | StopPhase::Done => {}
             StopPhase::Flushing => self.proceed_flushing(now),
-            // Without a place for what the manifest has to say there is no marker.
+            // The marker cannot be written if the manifest is full.
             StopPhase::Sealing | StopPhase::Marking if self.is_out_of_manifest() => {
                 self.stop.become_next(StopPhase::Leaving);
             }
             StopPhase::Sealing => self.proceed_sealing(now),
             StopPhase::Marking => {}
             StopPhase::Leaving => {
-                if self.is_idle() && !self.manifest.wants_mark_group() {
+                if self.is_idle() && !self.shared.manifest.wants_mark_group() {
                     self.stop.become_next(StopPhase::Done);
                 }
             }
         }
     }
 
-    /// Whether nothing is on its way but a compaction, which may take long and is not needed.
+    /// Whether no I/O is in flight. A compaction does not count, because it may take long and is not needed.
     fn is_idle(&self) -> bool {
-        self.outbox.under_way() == usize::from(self.compactor.is_busy())
+        debug_assert!(
+            !self.compactor.is_busy() || self.shared.outbox.in_flight() > 0,
+            "a running compaction counts as I/O"
+        );
+        self.shared.outbox.in_flight() == usize::from(self.compactor.is_busy())
     }
 
     fn is_out_of_manifest(&self) -> bool {
-        !self.space.may_allocate() && self.manifest.is_stuck()
+        !self.shared.space.may_allocate() && self.shared.manifest.is_stuck()
     }
 
     fn proceed_flushing(&mut self, now: Now) {
-        if !self.space.may_allocate() && self.is_idle() {
-            return self.leave_without_room(now);
+        if !self.shared.space.may_allocate() && self.is_idle() {
+            return self.leave_without_space(now);
         }
-        let is_flushed = |id: &LogId| self.logs.get(id).is_none_or(|log| log.is_flushed());
-        if self.unflushed_logs > 0 || !self.by_partition.values().all(is_flushed) {
+        if self.shared.schedule.unflushed_bytes() > 0
+            || !self.shared.logs.values().all(Log::is_flushed)
+        {
             return;
         }
         self.stop.become_next(StopPhase::Sealing);
         for id in self.log_ids() {
-            self.take_snapshot(id);
+            assert!(
+                self.shared.logs.live(id).buffer.is_empty(),
+                "segments hold every batch before they are sealed"
+            );
+            self.segments.derived().take_snapshot(&mut self.shared, id);
         }
     }
 
-    /// Segments cannot be written for lack of room. The journal has everything that was acknowledged; it takes
-    /// what still fits, and a seal.
-    fn leave_without_room(&mut self, now: Now) {
-        // A log that finds no segment turns to the journal.
-        for _ in 0..=self.flush_list.len() / FLUSHES_PER_ROUND_MAX {
-            self.flush_listed(now);
+    /// Ends the stop on a full device. Acknowledged batches are already durable; the journal takes what still fits, and a mark.
+    fn leave_without_space(&mut self, now: Now) {
+        assert!(
+            !self.shared.space.may_allocate(),
+            "only a full device skips the clean marker"
+        );
+        // A log that gets no segment falls back to the journal.
+        for _ in 0..=self.shared.schedule.queued_flushes() / FLUSHES_PER_ROUND_MAX {
+            self.segments
+                .close_round(&mut self.shared, &mut self.journal, now);
         }
-        self.journal.is_mark_due |= self.journal.wants_mark();
-        self.seal_journal(now);
+        self.journal.hasten_mark_group();
+        self.journal.close_round(&mut self.shared, now.instant);
         if self.is_idle() {
             self.stop.become_next(StopPhase::Leaving);
         }
     }
 
-    /// The journal takes no more groups.
-    fn end_journal_file(&mut self) {
-        let present = self.journal.present.take();
-        if let Some(file) = present.and_then(|key| self.journal.files.get_mut(&key)) {
-            file.phase = FilePhase::Full;
-            file.retire_after = self.journal.next_seq.saturating_sub(1);
-        }
-    }
-
     fn proceed_sealing(&mut self, now: Now) {
-        self.end_journal_file();
+        assert!(
+            self.shared.schedule.unflushed_bytes() == 0,
+            "nothing is appended during a stop"
+        );
+        self.journal.end_active_file();
         let mut is_sealed = true;
         for id in self.log_ids() {
-            self.end_segment(now, id);
-            is_sealed &= self.logs.get(&id).is_none_or(|log| log.is_sealed());
+            self.segments
+                .end_segment(&mut self.shared, &mut self.journal, now, id);
+            is_sealed &= self.shared.logs.live(id).is_sealed();
         }
-        if !is_sealed || !self.journal.inflight.is_empty() {
-            return;
-        }
-        // Sealed segments need no witness, so no file has to wait for one.
-        self.journal.marks.clear();
-        self.bind_retirement(self.journal.durable_seq);
-        self.retire_old_files();
-        self.retire_files();
-        self.remove_spares();
-        if self.journal.files.is_empty() && self.journal.old_files.is_empty() {
+        if is_sealed && let Some(marker) = self.journal.try_finish(&mut self.shared) {
             self.stop.become_next(StopPhase::Marking);
-            let lineage = self.journal.lineage;
-            self.manifest
-                .push_then(Record::CleanStop { lineage }, Then::Stopped);
+            self.shared.manifest.push_then(marker, Then::Stopped);
         }
     }
 
-    fn remove_spares(&mut self) {
-        let spares: Vec<FileKey> = self
-            .journal
-            .files
-            .values()
-            .filter(|file| file.phase == FilePhase::Spare)
-            .map(|file| file.key)
-            .collect();
-        for key in spares {
-            if let Some(file) = self.journal.files.remove(&key) {
-                let path = journal_path(self.config.shard, &file.uid);
-                self.outbox
-                    .file(Purpose::Cleanup, FileOp::Close { file: key });
-                self.outbox.file(Purpose::Cleanup, FileOp::Remove { path });
-            }
-        }
-    }
-
-    /// The clean marker is durable.
-    pub(super) fn stopped(&mut self) {
+    /// Closes the files now that the clean marker is durable.
+    pub(super) fn handle_clean_marker(&mut self) {
+        assert!(
+            self.journal.file_count() == 0,
+            "a clean stop leaves nothing to replay (I8)"
+        );
         self.stop.become_next(StopPhase::Leaving);
-        self.manifest.drop_successor(&mut self.outbox);
+        self.shared.manifest.drop_successor(&mut self.shared.outbox);
         for id in self.log_ids() {
-            self.close_segments(id);
-        }
-    }
-
-    fn close_segments(&mut self, id: LogId) {
-        let Some(log) = self.logs.get_mut(&id) else {
-            return;
-        };
-        let open: Vec<FileKey> = log
-            .segments
-            .iter_mut()
-            .filter_map(|segment| segment.file.take())
-            .collect();
-        for file in open {
-            if self.open_files.doom(file) {
-                self.outbox.file(Purpose::Cleanup, FileOp::Close { file });
+            for segment in &mut self.shared.logs.live_mut(id).segments {
+                assert!(
+                    segment.is_sealed(),
+                    "a clean stop leaves only sealed segments (I8)"
+                );
+                self.segments
+                    .close_segment(&mut self.shared.outbox, segment);
             }
         }
     }
 
-    /// A segment became active while the store stops: it ends at once.
-    pub(super) fn end_if_stopping(&mut self, now: Now, at: SegmentAt) {
-        if self.stop == StopPhase::Sealing {
-            self.end_segment(now, at.log);
-        }
+    fn log_ids(&self) -> Vec<LogId> {
+        self.shared.logs.by_partition().values().copied().collect()
     }
 }
 

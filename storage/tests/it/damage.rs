@@ -1,18 +1,16 @@
 //! Damage of every kind to whole directories, by seed.
 //!
 //! Owns: the fast share of the damage cases, directories that once failed, a long sweep.
-//! Never: writes the format; damage is done to what a real store wrote.
+//! Never: encodes the format. It damages files that a real store wrote.
 //! Invariants: a failing case prints the scene and the script, made small.
-//! Source: reliability.md 2.4 to 2.6, 3.6.
+//! Source: docs/design/recovery.md#verdicts, docs/design/recovery.md#steps, docs/design/recovery.md#damage,
+//! docs/design/testing.md#simulation.
 //!
-//! The rule that every case is held to: no byte is served that was not written, no acknowledged offset is given out
-//! again unsaid, and whatever is lost is reported as damage by the start and by the check, with file and place. One
-//! loss alone may go unreported, because the same bytes can be what a crash left: that of offsets in a group which is
-//! lost, in or behind the first lost group of its lineage above everything that is left on the disk and names a group
-//! as durable. What names one is in `kit/evidence.rs`: headers of the lineage, valid groups with more behind them than
-//! can be in flight, records and witnesses of segments, what journal and manifest say of each other. A journal that
-//! ends where a group does without zeros behind it is never such a loss, and in a directory that rested for a second
-//! before the stop nothing is.
+//! Every case must meet three rules. Only written bytes are served. No acknowledged offset is silently assigned again.
+//! Recovery and the check report every loss as damage, with file and position. There is one exception, because a crash can
+//! leave the same bytes: a loss at or after the first lost group that no remaining evidence proves durable.
+//! `kit/evidence.rs` lists the evidence: durability marks, the bound on groups in flight, seals, segment marks and cross
+//! marks. The exception never covers a truncated journal, or a directory that was idle for a second before the stop.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -97,7 +95,7 @@ fn scenes_without_damage_keep_everything() {
     }
 }
 
-/// Every verdict of the table in reliability.md 2.4 and what else a start or a check may say often.
+/// Every verdict of the table in docs/design/recovery.md#verdicts, and the other common findings.
 const SAID: &[&str] = &[
     "the last write was cut off by the stop",
     "the last group was cut off by the stop",
@@ -153,7 +151,7 @@ const PINNED: [u64; 17] = [
     25, 29, 84, 85, 96, 129, 149, 281, 267, 91, 231, 20, 109, 221, 280, 197, 16,
 ];
 
-/// What a journal or manifest may be put back to: every earlier end, by zeros or by a cut, and what it once was.
+/// The rollbacks of a journal or manifest: every earlier end, by zeros or by truncation, and its earlier contents.
 fn put_back(scene: &Scene, path: &str, mut visit: impl FnMut(&str, u64, MemoryDisk)) {
     let bytes = scene.disk.contents(path).unwrap();
     let blocks = bytes.len() / BLOCK;

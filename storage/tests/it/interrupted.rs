@@ -1,9 +1,9 @@
-//! Power cuts while a start is under way.
+//! Power cuts while a start is in flight.
 //!
 //! Owns: recovery that is interrupted at every change it makes, once and twice.
 //! Never: interrupts the store itself; its own tests do.
-//! Invariants: what can be read afterwards is what an undisturbed start gives.
-//! Source: reliability.md 2.1, 2.5 steps 2, 3 and 8.
+//! Invariants: an interrupted start recovers the same records as an undisturbed one.
+//! Source: docs/design/storage.md#device-contract, docs/design/recovery.md#steps (steps 2, 3 and 8).
 
 use model::ids::TopicPartition;
 use model::prng::Prng;
@@ -32,7 +32,7 @@ fn start(
     recover(disk, SHARD, now().wall.as_millis())
 }
 
-/// What a start on this directory gives; `None` if it is refused.
+/// The result of a start on this directory, or `None` if it is refused.
 fn content(disk: &MemoryDisk) -> Option<Vec<Content>> {
     let mut disk = disk.clone();
     let recovered = start(&mut disk).ok()?;
@@ -65,7 +65,7 @@ fn cuts(seed: u64) -> [Cut; 4] {
     [Cut::Lost, Cut::Done, Cut::Torn(seed), Cut::Torn(seed + 1)]
 }
 
-/// Every change of a start in turn, and every kind of cut; gives the number of interrupted starts.
+/// Every change of a start in turn, and every kind of cut. Returns the number of interrupted starts.
 fn interrupt_everywhere(disk: &MemoryDisk, mut then: impl FnMut(&MemoryDisk, (u64, Cut))) -> usize {
     let mut count = 0;
     for change in 1.. {
@@ -147,7 +147,7 @@ fn nothing_is_decided_from_writes_that_a_predecessor_left_in_the_cache() {
         let Some(kept) = scene.older.last() else {
             continue;
         };
-        // A process was killed: what it wrote is seen, but a loss of power would undo it.
+        // The writes of a killed process are visible, but a power loss would undo them.
         let mut disk = CuttingDisk::unflushed(&scene.disk, kept, None);
         differences += usize::from(disk.seen != disk.durable);
         start(&mut disk).unwrap();
@@ -161,7 +161,7 @@ fn nothing_is_decided_from_writes_that_a_predecessor_left_in_the_cache() {
     assert!(differences > 4, "only {differences} full caches");
 }
 
-/// A disk whose device fails when it is told to keep what it has.
+/// A disk whose flush fails.
 struct Failing(MemoryDisk);
 
 impl Disk for Failing {

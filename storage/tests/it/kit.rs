@@ -1,9 +1,9 @@
-//! What the tests of whole directories share; the fuzz target `recovery` includes the same files.
+//! The shared kit for tests of whole directories. The fuzz target `recovery` includes the same files.
 //!
 //! Owns: the modules below.
 //! Never: uses anything but the public interface.
 //! Invariants: every random choice comes from a seed or a script.
-//! Source: reliability.md 3.2, 3.3.
+//! Source: docs/design/testing.md#simulation, docs/design/testing.md#checked-properties.
 
 pub(crate) mod cutting;
 pub(crate) mod evidence;

@@ -3,7 +3,8 @@
 //! Owns: black-box tests of this crate.
 //! Never: reaches into a module; knows bytes of the format.
 //! Invariants: deterministic; every case is named by numbers that a test can be given again.
-//! Source: reliability.md 2.4 to 2.7, 3.1.
+//! Source: docs/design/recovery.md#verdicts, docs/design/recovery.md#steps, docs/design/recovery.md#damage,
+//! docs/design/storage.md#disk-failures, docs/design/testing.md#simulation.
 #![expect(
     clippy::unwrap_used,
     clippy::panic,

@@ -1,9 +1,9 @@
-//! What a start costs with many partitions.
+//! The cost of a start with many partitions.
 //!
 //! Owns: the number of calls to the disk per partition.
 //! Never: measures time.
 //! Invariants: calls grow with the number of partitions and not faster.
-//! Source: reliability.md 2.5 (ten thousand partitions per core).
+//! Source: docs/design/recovery.md#steps (ten thousand partitions per core).
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -20,12 +20,12 @@ use storage::{IoError, LogConfig};
 use crate::kit::scene::REQUEST;
 use crate::kit::world::{EPOCH_MS, SHARD, World, start};
 
-/// A disk that counts what is asked of it.
+/// A disk that counts its operations.
 #[derive(Debug, Default)]
 struct Counting {
     disk: MemoryDisk,
     calls: Cell<u64>,
-    /// What it was told to expect and was not asked for yet.
+    /// The prefetch hints that no read has followed yet.
     expected: RefCell<BTreeSet<String>>,
     /// Segments that were read without a word before.
     surprises: Cell<u64>,

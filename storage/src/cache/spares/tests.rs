@@ -10,7 +10,7 @@ use crate::cache::CachedBatch;
 /// Bytes of one batch.
 const BATCH: usize = 100;
 
-/// Memory for so many batches with two bytes of something before them, and a block of them.
+/// Builds a block whose batches follow a two-byte header in one buffer.
 fn filled(spares: &mut Spares, batches: usize) -> (CachedBlock, Bytes) {
     let mut memory = spares.memory(2 + batches * BATCH);
     let capacity = memory.capacity();

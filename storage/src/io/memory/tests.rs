@@ -1,4 +1,4 @@
-//! What the shell of the data cores does to files, this does to those in memory.
+//! The in-memory I/O behaves like the real shell.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Tests of what readers of committed records may see.
+//! Tests of the visibility of transactional records.
 
 use super::*;
 
@@ -22,7 +22,7 @@ fn the_oldest_open_transaction_holds_everything_behind_it_back() {
     transactions.begin(at(5));
     assert_eq!(transactions.first_undecided(), Some(at(3)));
     transactions.end(of(1, 3), at(7), Outcome::Committed);
-    transactions.settle(at(8));
+    transactions.reveal_markers(at(8));
     assert_eq!(transactions.first_undecided(), Some(at(5)));
 }
 
@@ -31,9 +31,9 @@ fn a_marker_counts_when_readers_may_see_it() {
     let mut transactions = Transactions::default();
     transactions.begin(at(3));
     transactions.end(of(1, 3), at(7), Outcome::Committed);
-    transactions.settle(at(7));
+    transactions.reveal_markers(at(7));
     assert_eq!(transactions.first_undecided(), Some(at(3)));
-    transactions.settle(at(8));
+    transactions.reveal_markers(at(8));
     assert_eq!(transactions.first_undecided(), None);
     assert!(transactions.is_empty());
 }

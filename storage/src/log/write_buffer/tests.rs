@@ -1,4 +1,4 @@
-//! Tests of the tail.
+//! Tests of the write buffer.
 
 use super::*;
 

@@ -49,7 +49,7 @@ pub(super) struct Batch {
     pub(super) chain_after: u64,
 }
 
-/// What was appended to one log so far.
+/// The batches appended to one log so far.
 #[derive(Clone, Debug)]
 pub(super) struct History {
     pub(super) log: LogId,
@@ -94,7 +94,7 @@ impl History {
     }
 }
 
-/// What a journal group holds.
+/// The contents of a journal group.
 pub(super) enum Put<'b> {
     Append(LogId, &'b [Batch]),
     SegmentMark(SegDurableEntry),
@@ -110,7 +110,7 @@ pub(super) struct Journal {
     pub(super) position: u64,
     pub(super) next_seq: u64,
     pub(super) prev_hash: u64,
-    /// What its groups say of the manifest.
+    /// The cross mark in its groups.
     pub(super) cross_mark: CrossMark,
     /// Where logs ended in the group before.
     ends: Vec<(LogId, Offset)>,
@@ -266,13 +266,13 @@ impl World {
         journal.prev_hash = group.hash;
     }
 
-    /// A group with one append that witnesses all groups before it.
+    /// A group with one append that marks all groups before it.
     pub(super) fn append(&mut self, journal: &mut Journal, log: LogId, batches: &[Batch]) {
         let through = journal.next_seq - 1;
         self.group(journal, through, &[Put::Append(log, batches)]);
     }
 
-    /// An empty group that witnesses all groups before it.
+    /// An empty group that marks all groups before it.
     pub(super) fn mark_journal(&mut self, journal: &mut Journal) {
         let through = journal.next_seq - 1;
         self.group(journal, through, &[]);
@@ -371,7 +371,7 @@ impl Journal {
 }
 
 impl Segment {
-    /// The witness of the group written last.
+    /// The mark of the group written last.
     pub(super) fn mark(&self) -> SegDurableEntry {
         SegDurableEntry {
             log: self.log,
@@ -383,7 +383,7 @@ impl Segment {
     }
 }
 
-/// What every recovery promises, whatever it found.
+/// Checks the guarantees that hold after every recovery.
 pub(super) fn check_promises(recovered: &Recovered) {
     for log in &recovered.logs {
         let mut end = Offset::ZERO;

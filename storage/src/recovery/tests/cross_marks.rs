@@ -24,7 +24,7 @@ fn written(says: impl Fn(&World) -> CrossMark) -> (World, Journal, u64) {
     (world, journal, end)
 }
 
-/// Puts the manifest back to what it was before its last group.
+/// Rolls the manifest back by one group.
 fn put_back(world: &mut World, end: u64) {
     let path = world.manifest.file.path.clone();
     assert!(world.disk.zero(&path, end, BLOCK));

@@ -10,7 +10,7 @@ use crate::recovery::Severity;
 
 const LOST: u64 = 1 << 48;
 
-/// One log with `groups` groups of one record each, all in one file, all witnessed by a seal.
+/// One log with `groups` groups of one record each in one file, followed by a mark group.
 fn written(groups: u32) -> (World, Journal) {
     let mut world = World::new();
     let mut history = world.create_log(1);
@@ -63,7 +63,7 @@ fn a_file_cut_inside_a_group_may_have_lost_groups_behind_it() {
     let [(from, upto)] = holes(log(&recovered, 1))[..] else {
         panic!("one hole");
     };
-    // What is left of the group itself is kept.
+    // The intact part of the group is kept.
     assert!(from == 3 && upto >= LOST, "{from} to {upto}");
 }
 

@@ -1,4 +1,4 @@
-//! The verdict table of the durability witness, for journals.  reliability.md 2.4, 2.6
+//! The verdict table of the durability mark, for journals.  docs/design/recovery.md#verdicts, docs/design/recovery.md#damage
 
 use super::builder::{
     BLOCK, Batch, Journal, NOW, Put, SHARD, World, holes, log, offset, tail_bases, worst,
@@ -97,7 +97,7 @@ fn a_marked_group_that_is_gone_leaves_a_hole_and_the_rest_stays() {
 #[test]
 fn a_marked_group_with_a_good_header_tells_which_offsets_are_lost() {
     let (mut world, mut journal, _) = written(3);
-    // An empty group witnesses the third; then the third rots: nothing follows it in its log.
+    // A mark group covers the third group, which is then corrupted. Nothing follows it in its log.
     world.mark_journal(&mut journal);
     assert!(world.disk.flip(
         &journal.path,
@@ -148,7 +148,7 @@ fn more_groups_behind_an_invalid_one_than_can_be_in_flight_mean_damage() {
     let (mut world, mut journal, _) = written(1);
     let mut history = super::builder::History::new(1);
     history.batch(1, "word");
-    // The witness stands still at 1, but five groups cannot be under way at once.
+    // The mark stands still at 1, but five groups cannot be in flight at once.
     for word in ["a", "b", "c", "d", "e"] {
         let batch = history.batch(1, word);
         world.group(&mut journal, 1, &[Put::Append(history.log, &[batch])]);
@@ -184,7 +184,7 @@ fn a_file_that_is_cut_short_inside_a_group_is_damage_not_a_torn_write() {
     assert!(world.disk.truncate(&journal.path, len));
     let recovered = world.recover();
     let found = log(&recovered, 1);
-    // Nobody knows what else was in the part that is gone.
+    // The contents of the truncated part are unknown.
     assert_eq!(holes(found), [(1, 2 + (1 << 48))]);
     assert_eq!(found.log_end, offset(2 + (1 << 48)));
     assert_eq!(worst(&recovered), Some(Severity::Damage));
@@ -336,7 +336,7 @@ fn no_single_flipped_byte_of_a_journal_makes_recovery_fail_or_invent_records() {
             let at = usize::try_from(info.base_offset.get()).unwrap();
             assert_eq!(*bytes, batches[at].bytes, "byte {at} of the journal");
         }
-        assert!(found.log_end >= offset(2), "two groups were witnessed");
+        assert!(found.log_end >= offset(2), "two groups were marked durable");
     }
 }
 

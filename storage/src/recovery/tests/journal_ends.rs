@@ -8,10 +8,10 @@ use crate::format::manifest::Record;
 use crate::ids::LogId;
 use crate::recovery::Severity;
 
-/// Offsets that a log leaves out when nobody knows where it ended.
+/// The number of offsets that a log skips when its end is unknown.
 const FAR: u64 = 1 << 48;
 
-/// Three logs; the groups of the first journal are, from 1: one, two, one, two, seal.
+/// Three logs. The groups of the first journal, from 1: one, two, one, two, mark group.
 struct Written {
     world: World,
     journal: Journal,
@@ -88,7 +88,7 @@ fn a_lost_seal_costs_nothing() {
 #[test]
 fn a_group_that_nothing_speaks_of_moves_every_log_that_it_may_have_ended() {
     let mut written = written();
-    // Group 4 is spoken of by the seal; group 3 is spoken of by group 4 alone.
+    // The mark group's Ends entry covers group 4. Only group 4 covers group 3.
     written.destroy(&[3, 4]);
     let recovered = written.world.recover();
     for (number, known) in [(1, 2), (2, 4), (3, 0)] {
@@ -209,7 +209,7 @@ fn a_lost_group_in_front_of_a_new_file_is_missed_by_its_first_group() {
 fn the_header_of_a_group_marks_even_if_its_body_is_lost() {
     let mut written = written();
     written.append_to_one();
-    // The seal and the group before it are gone; what is left of group 6 says that both were durable.
+    // The mark group and its predecessor are lost. The remains of group 6 prove that both were durable.
     written.destroy(&[4, 5]);
     let (path, position) = written.journal.positions[5].clone();
     assert!(written.world.disk.flip(&path, position + 128 + 2));

@@ -4,7 +4,7 @@ use super::builder::{Batch, History, Journal, World, log, worst};
 use crate::disk::Disk;
 use crate::recovery::Severity;
 
-/// What a core says.
+/// The contents of one core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Word {
     Ours,
@@ -65,7 +65,7 @@ fn groups_of_another_core_behind_our_header_are_never_replayed() {
         let bytes = bytes[usize::try_from(from).unwrap()..].to_vec();
         world.disk.write(&journal.path, from, &bytes).unwrap();
         let worst = start_with_nothing_of_theirs(world, &ours, &format!("from group {first}"));
-        // With the last group its only witness is lost: that is what a crash leaves too.
+        // The only mark is lost with the last group. A crash can leave the same bytes.
         assert!(worst >= Some(Severity::Repairable), "from group {first}");
     }
 }

@@ -1,4 +1,4 @@
-//! Entries that a start had cut and the next start wrote again, below a log start.  reliability.md 2.5 step 6
+//! Entries that a start had cut and the next start wrote again, below a log start.  docs/design/recovery.md#steps (step 6)
 
 use super::builder::{Batch, History, Journal, Put, World, holes, log, offset, tail_bases, worst};
 use crate::format::manifest::Record;
@@ -95,7 +95,7 @@ fn the_tail_starts_with_the_batch_that_holds_the_log_start() {
 #[test]
 fn what_was_cut_does_not_come_back_when_everything_behind_it_was_deleted() {
     let mut forked = forked();
-    // What came in its place went to a segment that is deleted; nothing of it is left but its epoch.
+    // Its replacement was in a segment that is deleted. Only the epoch remains.
     let (log, epoch, start) = (forked.history.log, LeaderEpoch::new(1), offset(1));
     forked
         .world

@@ -1,4 +1,4 @@
-//! Torn, rotten, superseded and missing manifests.  reliability.md 2.4, 2.5 step 4
+//! Torn, corrupt, superseded and missing manifests.  docs/design/recovery.md#verdicts, docs/design/recovery.md#steps (step 4)
 
 use super::builder::{BLOCK, SHARD, World, log, offset, tp};
 use crate::disk::Disk;
@@ -11,7 +11,7 @@ use crate::recovery::{RecoverError, recover};
 
 const NOW: i64 = super::builder::NOW;
 
-/// A core with five logs, each in a group of its own; gives the position of each group.
+/// A core with five logs, each in a group of its own. Returns the position of each group.
 fn written() -> (World, Vec<u64>) {
     let mut world = World::new();
     let mut positions = Vec::new();
@@ -96,7 +96,7 @@ fn journals_without_a_manifest_are_not_a_fresh_core() {
     ));
 }
 
-/// Puts a next generation beside the present one; `upto` limits how much of it arrived.
+/// Puts a next generation beside the current one; `upto` limits how much of it arrived.
 fn put_successor(world: &mut World, upto: Option<u64>) -> String {
     let generation = world.manifest.file.generation + 1;
     let uid = [0x5a; 16];
@@ -199,7 +199,7 @@ fn no_single_flipped_byte_of_a_manifest_is_taken_for_something_else() {
         assert!(disk.flip(&path, at));
         match recover(&mut disk, SHARD, NOW) {
             Ok(recovered) => {
-                assert!(at >= positions[4], "byte {at} was witnessed");
+                assert!(at >= positions[4], "byte {at} was marked durable");
                 assert_eq!(recovered.logs.len(), 4);
             }
             Err(error) => assert!(at < positions[4], "byte {at}: {error}"),

@@ -1,4 +1,4 @@
-//! The manifest's last group with and without a seal behind it.  reliability.md 2.4
+//! The manifest's last group with and without a mark group after it.  docs/design/recovery.md#verdicts
 
 use super::builder::{BLOCK, NOW, SHARD, World, log, offset};
 use crate::check::check;
@@ -9,7 +9,7 @@ use crate::ids::LogId;
 use crate::recovery::manifest_open::flat;
 use crate::recovery::{RecoverError, Severity, recover};
 
-/// A core whose last manifest group is the one made of `records`; gives its position.
+/// A core whose last manifest group is the one made of `records`. Returns its position.
 fn written(records: &[Record]) -> (World, u64) {
     let mut world = World::new();
     world.create_log(1);
@@ -19,7 +19,7 @@ fn written(records: &[Record]) -> (World, u64) {
     (world, position)
 }
 
-/// Writes an empty group that witnesses everything before it.
+/// Writes an empty group that marks everything before it.
 fn write_mark_group(world: &mut World) {
     let file = &mut world.manifest.file;
     let frame = Frame {

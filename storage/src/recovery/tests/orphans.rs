@@ -1,4 +1,4 @@
-//! Files that nothing refers to.  reliability.md 2.3 I6
+//! Files that nothing refers to.  docs/design/storage.md#invariants (I6)
 
 use super::builder::{History, NOW, World, tp};
 use crate::disk::{Disk, MemoryDisk};

@@ -1,4 +1,5 @@
-//! Producer state comes back from the log and from snapshots that the chain confirms.  kafka.md 3.7, I9
+//! Producer state comes back from the log and from snapshots that the chain confirms.  docs/design/kafka.md#producer-state,
+//! docs/design/storage.md#invariants (I9)
 
 use model::batch::{BatchBuilder, BatchProducer, NewRecord};
 use model::ids::{BatchSequence, ProducerEpoch, ProducerId};

@@ -1,4 +1,4 @@
-//! Random histories, crashes and rot, against what was acknowledged.
+//! Random histories with crashes and corruption, compared with the acknowledged records.
 
 use std::collections::BTreeMap;
 
@@ -145,7 +145,7 @@ impl Model {
         }
     }
 
-    /// Up to two groups whose completion nobody saw.
+    /// Up to two groups are still in flight.
     fn leave_in_flight(&mut self) -> Vec<InFlight> {
         let through = self.journal.next_seq - 1;
         let mut writes = Vec::new();
@@ -161,7 +161,7 @@ impl Model {
         writes
     }
 
-    /// The process stops and starts again: what was found is carried forward into a new journal.
+    /// Restarts the process and carries the recovered batches into a new journal.
     fn restart(&mut self, lineage: u8) {
         let recovered = self.world.recover();
         let disk = std::mem::take(&mut self.world.disk);
@@ -244,7 +244,7 @@ fn contents(world: &World, log: &RecoveredLog) -> Vec<BatchInfo> {
     found
 }
 
-/// Everything found is what was written, and everything else below the log end is a hole.
+/// Every recovered batch was written, and every other offset below the log end is in a hole.
 fn compare(model: &Model, recovered: &Recovered, context: &str) {
     for log in &recovered.logs {
         let written = &model.batches[&log.id.0];
@@ -375,7 +375,10 @@ fn corruption_anywhere_outside_the_manifest_never_stops_a_start_or_invents_recor
             .iter()
             .map(|finding| finding.severity)
             .max();
-        assert!(!has_loss || corruptions > 0, "{context}: loss without rot");
+        assert!(
+            !has_loss || corruptions > 0,
+            "{context}: loss without corruption"
+        );
         assert!(
             !has_loss || worst == Some(Severity::Damage),
             "{context}: a silent loss"

@@ -1,4 +1,4 @@
-//! Open segments that are read from the newest group on that a witness names.  docs/format.md (SegDurable), ADR 0012
+//! Open segments that are read from the newest group on that a mark names.  docs/format.md (SegDurable), ADR 0012
 
 use model::batch::{BatchBuilder, BatchProducer, NewRecord};
 use model::ids::{BatchSequence, ProducerEpoch, ProducerId};
@@ -13,7 +13,7 @@ use crate::format::journal::{GroupPlace, SegDurableEntry};
 use crate::format::manifest::Record;
 use crate::recovery::Severity;
 
-/// The witness of the group written last, with its place.
+/// The mark of the group written last, with its place.
 fn placed(segment: &Segment) -> SegDurableEntry {
     let place = GroupPlace {
         position: *segment.positions.last().unwrap(),
@@ -36,7 +36,7 @@ fn epoch(world: &mut World, history: &mut History, number: u32) {
     }]);
 }
 
-/// A log whose open segment has four groups of two records, of which a witness names the second or another one.
+/// A log whose open segment has four groups of two records, of which a mark names the second or another one.
 struct Scene {
     world: World,
     history: History,
@@ -76,7 +76,7 @@ impl Scene {
             .group(&mut journal, 0, &[Put::SegmentMark(self.mark)]);
     }
 
-    /// Damages a group that the witness saves from being read.
+    /// Damages a group that the mark saves from being read.
     fn damage_first(&mut self) {
         let at = self.segment.positions[0] + 140;
         assert!(self.world.disk.flip(&self.segment.path, at));
@@ -195,7 +195,7 @@ fn an_epoch_that_the_manifest_does_not_know_is_found_where_it_begins() {
     epoch(&mut world, &mut history, 3);
     let mut segment = world.add_segment(&history, 9);
     for number in 0..4 {
-        // The record that says so was on its way when power failed.
+        // The record that says so was in flight when power failed.
         history.epoch = LeaderEpoch::new(if number == 0 { 3 } else { 4 });
         let batch = history.batch(2, "word");
         world.segment_group(&mut segment, &[batch]);

@@ -1,4 +1,5 @@
-//! Segments that were open at the stop, short, missing or rotten.  reliability.md 2.4, 2.5, I2, I6, I12
+//! Segments that were open at the stop, short, missing or corrupt.  docs/design/recovery.md#verdicts,
+//! docs/design/recovery.md#steps, docs/design/storage.md#invariants (I2, I6, I12)
 
 use super::builder::{
     BLOCK, Batch, History, Journal, NOW, Put, SHARD, Segment, World, holes, log, offset,
@@ -347,7 +348,7 @@ fn every_start_tells_of_prepared_zeros_until_they_are_given_back() {
     assert_eq!(worst(&recovered), None);
 }
 
-/// The segment ends at `end` for this start and the next, and what follows is not given back.
+/// The segment ends at `end` for this start and the next, and the bytes after it are not trimmed.
 fn expect_rest_kept(world: &mut World, end: u64) {
     for _ in 0..2 {
         let recovered = world.recover();

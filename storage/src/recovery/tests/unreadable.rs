@@ -1,4 +1,4 @@
-//! Blocks that the device refuses to read are damage of exactly those blocks.  reliability.md 2.6
+//! Blocks that the device refuses to read are damage of exactly those blocks.  docs/design/recovery.md#damage
 
 use super::builder::{BLOCK, NOW, Put, SHARD, World, holes, log, offset, tail_bases, tp, worst};
 use crate::check::{Verdict, check};

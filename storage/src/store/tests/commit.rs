@@ -1,4 +1,4 @@
-//! Group commit: order of acknowledgements, routes, witnesses.
+//! Group commit: order of acknowledgements, routes, marks.
 
 use super::world::{World, small_config};
 use crate::io::Io;

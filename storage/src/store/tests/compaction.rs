@@ -208,7 +208,7 @@ impl Game {
         world.store.configure(self.id, config);
         self.world = Some(world);
         self.written.split_off(&end);
-        // What was on its way is gone, and perhaps the end of a transaction.
+        // The writes in flight are lost, possibly with the end of a transaction.
         while let Some(last) = self.transactions.last_mut() {
             last.end = last.end.filter(|(at, _)| *at < end);
             let number = self.transactions.len() - 1;
@@ -298,7 +298,7 @@ impl Game {
     }
 }
 
-/// Puts the records of a batch into `found`; gives the offset after it.
+/// Puts the records of a batch into `found`. Returns the offset after it.
 fn take(batch: &Bytes, from: u64, found: &mut BTreeMap<u64, (Written, bool)>) -> u64 {
     let info = BatchInfo::parse(batch).unwrap();
     assert!(info.last_offset().get() >= from, "a batch below {from}");
@@ -541,7 +541,7 @@ fn a_reader_whose_segment_is_replaced_while_its_file_opens_is_answered() {
     let job = world.pending.iter().position(is_job).unwrap();
     world.complete(job);
     world.settle();
-    assert_eq!(world.store.reads.under_way(), 0);
+    assert_eq!(world.store.reader.reads_in_flight(), 0);
     assert_eq!(world.read_all(id, 1).len(), 2);
 }
 

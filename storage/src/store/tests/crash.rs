@@ -1,4 +1,4 @@
-//! Crashes at chosen moments: what was acknowledged is there again, in order and whole.
+//! Crashes at chosen moments: every acknowledged record survives, in order.
 
 use model::batch::BatchInfo;
 use model::offset::{LeaderEpoch, Offset};
@@ -306,7 +306,7 @@ fn corruption_in_an_acknowledged_idle_segment_is_damage_and_not_a_torn_tail() {
     world.append(idle, 1, 40_000);
     world.settle();
     assert_eq!(world.flushed(idle), 3);
-    // Many journal files later nothing but a repeated witness tells that the last group was durable.
+    // Many journal files later nothing but a repeated mark tells that the last group was durable.
     for _ in 0..600 {
         world.append(busy, 1, 5_000);
         world.settle();

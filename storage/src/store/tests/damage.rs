@@ -1,4 +1,4 @@
-//! Bytes on the device that are not what was written, and devices that fail.
+//! Corrupt bytes and failing devices.
 
 use model::fatal::Reason;
 
@@ -90,9 +90,9 @@ fn missing_segment_is_damage_and_not_an_empty_log() {
         .find(|(_, open)| **open == path)
         .unwrap()
         .0;
-    let segment = &mut world.store.logs.get_mut(&id).unwrap().segments[0];
+    let segment = &mut world.store.shared.logs.get_mut(&id).unwrap().segments[0];
     assert_eq!(segment.file.take(), Some(key));
-    assert!(world.store.open_files.doom(key));
+    assert!(world.store.segments.open_files().doom(key));
     world.disk.put(&path, Vec::new());
     crate::disk::Disk::remove(&mut world.disk, &path).unwrap();
     let (read, damaged) = walk(&mut world, id);

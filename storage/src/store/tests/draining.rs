@@ -1,13 +1,14 @@
 //! When logs leave the journal, and how many at once.
 
 use super::world::{World, small_config};
+use crate::journal::drain::FULL_MAX;
+use crate::journal::files::FILES_MAX;
+use crate::schedule::flush_threshold;
 use crate::store::StoreConfig;
-use crate::store::journal::{FILES_MAX, FilePhase};
-use crate::store::pressing::FULL_MAX;
 
 const LOGS: u32 = 400;
 
-/// Tails have room for all that the journal holds, and time never runs.
+/// The write buffers can hold the whole journal, and time stands still.
 fn config() -> StoreConfig {
     StoreConfig {
         write_buffer_bytes_max: 64 << 20,
@@ -17,8 +18,7 @@ fn config() -> StoreConfig {
 }
 
 fn full_files(world: &World) -> usize {
-    let files = world.store.journal.files.values();
-    files.filter(|file| file.phase == FilePhase::Full).count()
+    world.store.journal.full_files()
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn logs_leave_a_full_journal_a_few_at_a_time() {
     for turn in 0..6_000 {
         world.append(ids[turn_of(turn)], 1, 1_000);
         world.round();
-        most = most.max(world.store.flush_list.len());
+        most = most.max(world.store.shared.schedule.queued_flushes());
         fullest = fullest.max(full_files(&world));
         world.settle();
     }
@@ -78,7 +78,7 @@ fn a_log_that_is_written_once_does_not_keep_its_journal_file() {
         world.append(ids[turn_of(turn)], 1, 1_000);
         world.settle();
     }
-    let held = &world.store.logs.get(&idle).unwrap().journal_refs;
+    let held = &world.store.shared.logs.get(&idle).unwrap().journal_refs;
     assert!(held.is_empty(), "{held:?}");
     assert_eq!(world.read_all(idle, 0).len(), 1);
 }
@@ -89,16 +89,16 @@ fn a_journal_that_filled_up_for_want_of_segments_goes_on_once_they_are_made() {
     let ids: Vec<_> = (0..LOGS).map(|number| world.log(number)).collect();
     world.settle();
     let mut turns = 0;
-    while world.store.dirty.is_empty() {
+    while world.store.shared.schedule.first_dirty().is_none() {
         world.append(ids[turn_of(turns)], 1, 1_000);
         world.settle_but_segments();
         turns += 1;
         assert!(turns < 10_000, "{} full files", full_files(&world));
         // Nothing piles up that would be asked for at once when the next file is full.
-        assert!(world.store.journal.pace.owed <= config().journal_bytes / 8);
+        assert!(world.store.journal.drain_debt() <= config().journal_bytes / 8);
     }
     assert_eq!(full_files(&world), FILES_MAX - 1);
-    assert_eq!(world.store.flush_list.len(), 0);
+    assert_eq!(world.store.shared.schedule.queued_flushes(), 0);
     for _ in 0..2_000 {
         world.append(ids[turn_of(turns)], 1, 1_000);
         world.settle();
@@ -111,10 +111,6 @@ fn a_journal_that_filled_up_for_want_of_segments_goes_on_once_they_are_made() {
 
 #[test]
 fn a_tail_is_written_when_its_share_is_full_but_not_below_64_kib_while_there_is_memory() {
-    let mut world = World::with(StoreConfig {
-        write_buffer_bytes_max: 512 << 20,
-        ..small_config()
-    });
     let expected = [
         (0, 256 << 10),
         (256, 256 << 10),
@@ -124,7 +120,6 @@ fn a_tail_is_written_when_its_share_is_full_but_not_below_64_kib_while_there_is_
         (16_384, 32 << 10),
     ];
     for (logs, bytes) in expected {
-        world.store.unflushed_logs = logs;
-        assert_eq!(world.store.flush_threshold(), bytes, "{logs}");
+        assert_eq!(flush_threshold(512 << 20, logs), bytes, "{logs}");
     }
 }

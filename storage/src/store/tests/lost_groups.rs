@@ -1,4 +1,4 @@
-//! A store over a journal that lost groups: what was given out is not given out again.  docs/format.md, Ends
+//! A store never assigns the offsets of lost journal groups again.  docs/format.md, Ends
 
 use model::offset::{LeaderEpoch, Offset};
 use model::prng::Prng;
@@ -56,7 +56,7 @@ fn lost_groups_within_the_window_cost_what_was_in_them_and_nothing_else() {
         let path = journal_path(&world);
         let positions = groups(&world, &path);
         let newest = positions.len() - 1;
-        // The seal stays; so many groups before it go.
+        // The mark group stays, and this many groups before it are destroyed.
         for at in &positions[newest - lost..newest] {
             assert!(world.disk.zero(&path, *at, 64));
         }
@@ -104,7 +104,16 @@ fn a_lost_journal_file_moves_logs_to_where_no_lost_offset_can_be() {
     assert!(report.findings.iter().all(|found| found.severity != damage));
     let bounds = world.store.bounds(ids[0]).unwrap();
     assert_eq!((bounds.log_start, bounds.log_end), (base, base.next()));
-    assert!(world.store.logs.get(&ids[0]).unwrap().holes.is_empty());
+    assert!(
+        world
+            .store
+            .shared
+            .logs
+            .get(&ids[0])
+            .unwrap()
+            .holes
+            .is_empty()
+    );
     assert_eq!(world.read_all(ids[0], base.get()).len(), 1);
     assert_eq!(end(&world, ids[1]), 1 << 48, "once, not at every start");
 }

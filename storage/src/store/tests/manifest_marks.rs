@@ -1,4 +1,4 @@
-//! Seals of the manifest: when one is written, and what it is worth.  reliability.md 2.4
+//! Mark groups in the manifest: their timing and their effect.  docs/design/recovery.md#verdicts
 
 use model::offset::{LeaderEpoch, Offset};
 
@@ -21,7 +21,7 @@ struct Group {
     records: Vec<Record>,
 }
 
-/// The present manifest file; the one that is prepared has a higher number.
+/// The current manifest file; the one that is prepared has a higher number.
 fn manifest_path(world: &World) -> String {
     let files = world.disk.files().into_iter().map(|(path, _)| path);
     files
@@ -30,7 +30,7 @@ fn manifest_path(world: &World) -> String {
         .unwrap()
 }
 
-/// The groups of the present manifest file, without the header block.
+/// The groups of the current manifest file, without the header block.
 fn groups(world: &World) -> Vec<Group> {
     let bytes = world.disk.contents(&manifest_path(world)).unwrap();
     let (mut at, mut found) = (BLOCK, Vec::new());
@@ -65,7 +65,7 @@ fn start_epochs(world: &mut World, id: LogId, count: u32) {
     }
 }
 
-/// Rot in the newest group that has records; true if the next start notices.
+/// Corrupts the newest group with records. Returns true if the next start notices.
 fn is_corruption_noticed(world: &World) -> bool {
     let groups = groups(world);
     let newest = groups.iter().rfind(|group| !group.records.is_empty());

@@ -1,4 +1,4 @@
-//! The manifest always has room: the next generation is prepared ahead, and large enough.  reliability.md I10
+//! The manifest always has room: the next generation is prepared ahead, and large enough.  docs/design/storage.md#invariants (I10)
 
 use model::offset::{LeaderEpoch, Offset};
 use model::prng::Prng;
@@ -23,7 +23,7 @@ fn manifests(world: &World) -> Vec<(String, u64)> {
         .collect()
 }
 
-/// Makes the manifest grow by a record and a seal.
+/// Makes the manifest grow by a record and a mark group.
 fn grow(world: &mut World, id: LogId, number: u32) {
     let epoch = LeaderEpoch::new(number);
     world.store.start_epoch(world.now, id, epoch);
@@ -116,7 +116,7 @@ fn a_stop_on_a_full_device_ends() {
     world.settle();
     world.pass_ms(6_000);
     world.io.capacity = 0;
-    // The present file and the prepared one are used up.
+    // The current file and the prepared one are used up.
     for number in 1..=700 {
         grow(&mut world, id, number);
     }

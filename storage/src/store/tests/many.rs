@@ -1,4 +1,4 @@
-//! Thousands of logs: what idle ones cost, and that all of them work.
+//! Thousands of logs: idle ones are cheap, and all of them work.
 
 use super::world::{World, small_config};
 use crate::store::StoreConfig;
@@ -22,8 +22,9 @@ fn idle_logs_cost_no_io() {
     world.append(ids[77], 1, 100);
     world.settle();
     assert_eq!(world.writes, before + 1);
-    assert_eq!(world.store.dirty.len() + world.store.flush_list.len(), 0);
-    assert_eq!(world.store.age_timers.len(), 1);
+    assert_eq!(world.store.shared.schedule.first_dirty(), None);
+    assert_eq!(world.store.shared.schedule.queued_flushes(), 0);
+    assert_eq!(world.store.shared.schedule.age_timers(), 1);
 }
 
 #[test]
@@ -38,7 +39,7 @@ fn every_log_of_two_thousand_is_flushed_and_read_back() {
         assert!(ids.iter().all(|id| world.visible(*id) > 0));
     }
     world.pass_ms(8_000);
-    assert_eq!(world.store.unflushed_bytes, 0);
+    assert_eq!(world.store.shared.schedule.unflushed_bytes(), 0);
     for id in ids.iter().step_by(997) {
         assert_eq!(world.read_all(*id, 0).len(), 2);
     }
@@ -61,14 +62,8 @@ fn segments_of_thousands_of_logs_are_made_some_at_a_time() {
     assert!((100..=128).contains(&asked), "{asked} segments at once");
     world.settle();
     world.pass_ms(8_000);
-    assert_eq!(world.store.unflushed_bytes, 0);
-    assert_eq!(
-        (
-            world.store.creates_under_way,
-            world.store.create_queue.len()
-        ),
-        (0, 0)
-    );
+    assert_eq!(world.store.shared.schedule.unflushed_bytes(), 0);
+    assert_eq!(world.store.segments.creations(), (0, 0));
     assert_eq!(world.segments_asked_for(), 0);
     for id in ids.iter().step_by(97) {
         assert_eq!(world.read_all(*id, 0).len(), 1);

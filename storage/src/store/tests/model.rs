@@ -119,7 +119,7 @@ impl Game {
         let number = u32::try_from(self.prng.below(4)).unwrap();
         if !self.logs.contains_key(&number) {
             let mut config = random_config(&mut self.prng);
-            // By the seed, so that what other seeds draw stays what it was.
+            // This depends on the seed directly, so that it does not shift the random sequence.
             config.retention_ms = (self.seed % 5 == 4).then_some(RETENTION_MS);
             let id = self.world().log_with(number, config.clone());
             let epoch = LeaderEpoch::new(self.epoch);
@@ -198,7 +198,7 @@ impl Game {
         self.world().settle();
     }
 
-    /// Reads from anywhere and compares what comes.
+    /// Reads from a random offset and compares the result with the model.
     fn read(&mut self) {
         let number = self.pick();
         let log = &self.logs[&number];
@@ -271,7 +271,7 @@ impl Game {
         }
     }
 
-    /// What the store says must agree with the model at any time.
+    /// The store must agree with the model at any time.
     fn observe(&mut self) {
         let world = self.world.as_mut().unwrap();
         for (number, log) in &mut self.logs {
@@ -336,7 +336,7 @@ impl Game {
         self.crash();
     }
 
-    /// After a start: finds the logs again, checks what was kept, goes on in a new epoch.
+    /// Finds the logs after a start, checks their contents and begins a new epoch.
     fn reconnect(&mut self) {
         self.epoch += 1;
         let numbers: Vec<u32> = self.logs.keys().copied().collect();

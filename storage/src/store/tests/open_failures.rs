@@ -53,7 +53,7 @@ fn a_file_that_cannot_be_opened_now_is_read_later_and_nothing_is_written_down() 
     assert_eq!(world.read(id, 0, 1_000), damaged, "not tried at once");
     world.advance_ms(1_000);
     assert_eq!(world.read_all(id, 0).len(), 5);
-    assert!(world.store.logs.get(&id).unwrap().holes.is_empty());
+    assert!(world.store.shared.logs.get(&id).unwrap().holes.is_empty());
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn a_file_that_is_gone_is_a_hole_for_good() {
     world.settle();
     let damaged = ReadOutcome::Damaged(model::offset::Offset::ZERO);
     assert_eq!(world.read(id, 0, 1_000), damaged);
-    assert_eq!(world.store.logs.get(&id).unwrap().holes.len(), 1);
+    assert_eq!(world.store.shared.logs.get(&id).unwrap().holes.len(), 1);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Readers that catch up from the device: what they share, and whom they leave alone.
+//! Readers that catch up from the device share reads and do not delay others.
 
 use model::prng::Prng;
 
@@ -32,7 +32,7 @@ fn a_hundred_readers_share_one_read_of_the_device_and_one_copy() {
     for _ in 0..100 {
         assert!(matches!(world.read(id, 0, 1), ReadOutcome::Pending));
     }
-    assert_eq!(world.store.reads.under_way(), 1);
+    assert_eq!(world.store.reader.reads_in_flight(), 1);
     world.settle();
     let copies = (0..100).map(|_| match world.read(id, 0, 1) {
         ReadOutcome::Ready { records, .. } => records[0].clone(),

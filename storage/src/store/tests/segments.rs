@@ -7,10 +7,10 @@ use super::world::{EPOCH_MS, World, small_config};
 use crate::buffers::ReadBudget;
 use crate::ids::LogId;
 use crate::io::{FileOp, Io};
+use crate::journal::drain::FULL_MAX;
 use crate::log::{LogConfig, ReadOutcome};
 use crate::recovery::recover;
 use crate::store::StoreConfig;
-use crate::store::pressing::FULL_MAX;
 
 fn paths(world: &World, ending: &str) -> Vec<String> {
     let files = world.disk.files();
@@ -167,7 +167,7 @@ fn index_of_a_sealed_segment_is_rebuilt_when_its_file_is_gone() {
         world.append(id, 1, 10_000);
         world.settle();
     }
-    for segment in &mut world.store.logs.get_mut(&id).unwrap().segments {
+    for segment in &mut world.store.shared.logs.get_mut(&id).unwrap().segments {
         if segment.is_sealed() {
             segment.index = None;
         }
@@ -181,9 +181,14 @@ fn index_of_a_sealed_segment_is_rebuilt_when_its_file_is_gone() {
     assert_eq!(world.read_all(id, 0).len(), 60);
 }
 
-/// Segment files that are longer than what counts of them.
+/// The number of segment files that are longer than their valid end.
 fn with_surplus(world: &World) -> usize {
-    let segments = world.store.logs.values().flat_map(|log| &log.segments);
+    let segments = world
+        .store
+        .shared
+        .logs
+        .values()
+        .flat_map(|log| &log.segments);
     let files = segments.map(|segment| {
         let uid: String = segment.uid.iter().map(|b| format!("{b:02x}")).collect();
         let path = paths(world, &format!("{uid}.seg")).pop().unwrap();
@@ -343,7 +348,7 @@ fn complete_all_but_extensions(world: &mut World) {
     }
 }
 
-/// A log whose segment waits for an extension, with nothing else on its way.
+/// A log whose segment waits for an extension, with nothing else in flight.
 fn world_with_late_extension() -> (World, LogId) {
     let mut world = World::new();
     let id = world.log(0);

@@ -24,7 +24,7 @@ fn by_share() -> StoreConfig {
     }
 }
 
-/// Makes the device such that so many of a thousand bytes are free.
+/// Sets the free share of the device, in thousandths.
 fn leave_free(world: &mut World, permille: u64) {
     world.io.capacity = world.used() * 1_000 / (1_000 - permille);
 }

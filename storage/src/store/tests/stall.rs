@@ -9,7 +9,7 @@ use super::world::World;
 use crate::io::alarm::Alarm;
 use crate::store::StoreEvent;
 
-/// A store with one write on its way that the device keeps to itself.
+/// A store with one write in flight that the device keeps to itself.
 fn stalled() -> World {
     let mut world = World::new();
     let id = world.log(0);
@@ -112,5 +112,5 @@ fn a_store_without_writes_does_not_wake_up_for_them() {
     let mut world = stalled();
     world.settle();
     world.round();
-    assert_eq!(world.store.stall.next_look(), None);
+    assert_eq!(world.store.watchdog.next_look(), None);
 }

@@ -131,7 +131,7 @@ impl World {
         self.store.append(self.now, id, bytes, &info)
     }
 
-    /// Ends a round and takes what the store wants done, without doing it.
+    /// Ends a round and collects the store's I/O without performing it.
     pub(super) fn round(&mut self) {
         self.store.close_round(self.now);
         while let Some(io) = self.store.poll_io() {
@@ -145,7 +145,7 @@ impl World {
         }
     }
 
-    /// Lets readers see what is stored, as a broker with one replica does.
+    /// Raises the high watermark to the stored end, as a broker with one replica does.
     fn show(&mut self, id: LogId) {
         if let Some(bounds) = self.store.bounds(id) {
             self.store.commit(id, bounds.stored_upto);
@@ -294,7 +294,7 @@ impl World {
         self.io.used(&self.disk)
     }
 
-    /// Loses power and starts again; gives what recovery reported.
+    /// Loses power and restarts. Returns the report of recovery.
     pub(super) fn restart(self, prng: &mut Prng) -> (Self, RecoveryReport) {
         let config = StoreConfig {
             seed: prng.next_u64(),

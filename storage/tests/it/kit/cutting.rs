@@ -1,9 +1,9 @@
 //! A disk that loses power at a chosen change.
 //!
-//! Owns: [`CuttingDisk`], what is seen and what survives.
-//! Never: loses what it reported as durable.
+//! Owns: [`CuttingDisk`], with its visible and its durable contents.
+//! Never: loses a change that it reported as durable.
 //! Invariants: the change at which power is lost is lost, done, or torn at 512 bytes; nothing works after it.
-//! Source: reliability.md 2.1.
+//! Source: docs/design/storage.md#device-contract.
 
 use model::prng::Prng;
 use storage::IoError;
@@ -12,7 +12,7 @@ use storage::disk::{DirEntry, Disk, MemoryDisk};
 /// Bytes that a device writes at once.
 const SECTOR: usize = 512;
 
-/// What becomes of the change that is under way when power is lost.
+/// The fate of the change in flight at a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cut {
     Lost,
@@ -26,9 +26,9 @@ const NO_POWER: IoError = IoError::Device(5);
 /// A disk with a cache that a predecessor may have left full.
 #[derive(Clone, Debug)]
 pub(crate) struct CuttingDisk {
-    /// What reading gives.
+    /// The contents that reads see.
     pub(crate) seen: MemoryDisk,
-    /// What is there after a loss of power.
+    /// The contents after a power loss.
     pub(crate) durable: MemoryDisk,
     /// Changes so far.
     pub(crate) changes: u64,

@@ -1,9 +1,9 @@
-//! What is left in a damaged directory that tells of what was lost.
+//! The evidence of losses that remains in a damaged directory.
 //!
 //! Owns: which losses no start can tell from a crash: those of groups that nothing left on the disk names as durable.
 //! Never: asks recovery; groups are found in the intact directory, and count as left if their bytes are.
-//! Invariants: a group that a header, a later group, a seal or the other lineage names is named, whatever else is lost.
-//! Source: reliability.md 2.4; docs/format.md (group header, journal file, segment file).
+//! Invariants: one header, later group, seal or cross mark is enough to prove a group durable.
+//! Source: docs/design/recovery.md#verdicts; docs/format.md#files (group header, journal file, segment file).
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ use super::world::SHARD;
 const BLOCK: usize = 4_096;
 const INFLIGHT: u64 = GROUPS_INFLIGHT_MAX as u64;
 
-/// What of a loss nothing tells.
+/// The part of a loss that leaves no evidence.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Evidence {
     /// Whether manifest groups are lost that nothing names: then anything may have been in them.
@@ -31,7 +31,7 @@ pub(crate) struct Evidence {
     untold: BTreeMap<LogId, u64>,
 }
 
-/// A group of the intact directory, and what the damage left of it.
+/// A group of the intact directory, and its state after the damage.
 #[derive(Clone, Debug)]
 struct Group {
     path: String,
@@ -45,13 +45,13 @@ struct Group {
 }
 
 impl Evidence {
-    /// Compares a directory with what was done to it.
+    /// Compares a directory with its damaged copy.
     pub(crate) fn new(intact: &MemoryDisk, damaged: &MemoryDisk) -> Self {
         let mut evidence = Self::default();
         let manifest = manifest_groups(intact, damaged);
         let journals = journal_groups(intact, damaged, &named_journals(&manifest));
         evidence.look_at_manifest(&manifest, &journals);
-        // What a manifest says that lost its end is what it said then.
+        // A manifest that lost its end describes an earlier state.
         let read: Vec<&Group> = manifest.iter().take_while(|group| group.is_left).collect();
         let claim = read.last().map(|group| group.frame.cross_mark);
         for groups in by_lineage(&journals) {

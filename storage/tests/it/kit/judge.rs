@@ -1,9 +1,11 @@
-//! What a start on a damaged directory may and may not do.
+//! The rules for a start on a damaged directory.
 //!
-//! Owns: the oracle of reliability.md 2.4 to 2.6 over one directory.
+//! Owns: the oracle of docs/design/recovery.md#verdicts, docs/design/recovery.md#steps, docs/design/recovery.md#damage over one
+//! directory.
 //! Never: forgives a wrong byte.
 //! Invariants: panics at the first broken promise.
-//! Source: reliability.md 0.1 (promise P), 2.4 to 2.6.
+//! Source: docs/design/storage.md#fault-model (promise P), docs/design/recovery.md#verdicts, docs/design/recovery.md#steps,
+//! docs/design/recovery.md#damage.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -25,7 +27,7 @@ use super::scene::{LogTruth, REQUEST, Scene};
 use super::watched::Watched;
 use super::world::{SHARD, World, start};
 
-/// What cannot be read, by log.
+/// The holes of each log.
 type Holes = BTreeMap<LogId, Vec<Range<Offset>>>;
 
 /// How a start ended.
@@ -35,7 +37,7 @@ pub(crate) enum Start {
     Ready,
 }
 
-/// What a case showed.
+/// The outcome of a case.
 #[derive(Clone, Debug)]
 pub(crate) struct Outcome {
     pub(crate) start: Start,
@@ -44,7 +46,7 @@ pub(crate) struct Outcome {
     pub(crate) findings: Vec<Finding>,
     /// Acknowledged batches that cannot be read.
     pub(crate) lost: usize,
-    /// Logs whose end went below what was acknowledged.
+    /// The logs that end below their acknowledged offset.
     pub(crate) shortened: usize,
     /// Those of them of which neither the disk nor the start tells.
     pub(crate) untold: usize,
@@ -60,7 +62,7 @@ enum Fate {
     CutOff,
 }
 
-/// What became of a log.
+/// The outcome for one log.
 struct Fates {
     of: Vec<(u64, Fate)>,
 }
@@ -71,7 +73,7 @@ struct Judge<'j> {
     damaged: &'j MemoryDisk,
     /// Whether the scene was changed at all.
     is_damaged: bool,
-    /// What is left that tells of what was lost.
+    /// The remaining evidence of the losses.
     evidence: Evidence,
 }
 
@@ -194,8 +196,8 @@ impl Judge<'_> {
         }
     }
 
-    /// Recovering what a recovery left gives the same logs. Only holes may grow, by what the first start left
-    /// unverified in sealed segments and nobody can read there either. Gives the holes of the second start.
+    /// A second recovery must give the same logs. Holes may grow only by damage in sealed segments that the first start did
+    /// not read. Returns the holes of the second start.
     fn same_again(&self, one: &Recovered, disk: &MemoryDisk) -> Holes {
         let mut disk = Watched::new(disk.clone());
         let two = open(&mut disk).unwrap_or_else(|why| panic!("a second start is refused: {why}"));
@@ -359,7 +361,7 @@ impl Judge<'_> {
     }
 }
 
-/// Base offsets of what can be read; panics at a wrong byte.
+/// The base offsets of the readable batches. Panics at a wrong byte.
 fn read_log(
     world: &mut World,
     (tp, truth): (TopicPartition, &LogTruth),
@@ -407,7 +409,7 @@ fn read_log(
     found
 }
 
-/// Every batch of a log that can be read; what cannot be read is passed over.
+/// Every readable batch of a log. Holes are skipped.
 pub(crate) fn read_all(world: &mut World, id: LogId, holes: &[Range<Offset>]) -> Vec<Vec<u8>> {
     let bounds = world.store.bounds(id).unwrap();
     let (mut next, end) = (bounds.log_start.get(), bounds.stored_upto.get());

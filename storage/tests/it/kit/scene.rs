@@ -1,9 +1,9 @@
-//! Data directories that real stores left behind, with what is true about them.
+//! Data directories written by real stores, with their expected contents.
 //!
 //! Owns: random histories over several process starts, and the list of everything appended.
-//! Never: damages anything: a scene is what crashes and clean stops alone leave.
+//! Never: damages a file. A scene results only from crashes and clean stops.
 //! Invariants: the same seed gives the same directory; every batch has bytes of its own.
-//! Source: reliability.md 3.2, 3.3.
+//! Source: docs/design/testing.md#simulation, docs/design/testing.md#checked-properties.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ pub(crate) struct Written {
     pub(crate) bytes: Bytes,
 }
 
-/// What is true about one log.
+/// The expected contents of one log.
 #[derive(Clone, Debug)]
 pub(crate) struct LogTruth {
     pub(crate) id: LogId,
@@ -52,14 +52,14 @@ pub(crate) enum Stop {
     Busy,
 }
 
-/// A directory and what is true about it.
+/// A directory and its expected contents.
 #[derive(Clone, Debug)]
 pub(crate) struct Scene {
     pub(crate) seed: u64,
     pub(crate) disk: MemoryDisk,
     /// The directory at earlier moments, oldest first.
     pub(crate) older: Vec<MemoryDisk>,
-    /// What another core of the same broker left: logs with the same numbers, topics and offsets, other bytes.
+    /// The files of another core: the same log ids, topics and offsets, but other bytes.
     pub(crate) neighbor: MemoryDisk,
     pub(crate) logs: BTreeMap<TopicPartition, LogTruth>,
     /// Logs whose deletion was durable.
@@ -90,7 +90,7 @@ const NEIGHBOR: u64 = 1 << 40;
 /// A history while it is written.
 struct Author {
     prng: Prng,
-    /// Changes what is random about stores and bytes, and nothing else.
+    /// Changes only the random uids and payloads.
     salt: u64,
     scene: Scene,
     serial: u64,

@@ -3,7 +3,7 @@
 //! Owns: the kinds of damage and how bytes choose among them.
 //! Never: makes damage that depends on anything but the script and the scene.
 //! Invariants: every byte string is a script; an operation that changes nothing says so.
-//! Source: reliability.md 2.1, 2.6; the catalogue in section 6.
+//! Source: docs/design/storage.md#device-contract, docs/design/recovery.md#damage.
 
 use model::prng::Prng;
 use storage::disk::{Disk, MemoryDisk};
@@ -18,7 +18,7 @@ const OP_BYTES: usize = 6;
 
 static ZEROS: [u8; BLOCK] = [0; BLOCK];
 
-/// What is done to a file.
+/// One kind of damage to a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     FlipBit,
@@ -67,7 +67,7 @@ const KINDS: [Kind; 19] = [
     Kind::ForeignFile,
 ];
 
-/// Kinds from here on put what another core has in the place of ours.
+/// The kinds from here on substitute another core's bytes.
 const NEIGHBORS: u8 = 240;
 
 /// One piece of damage.
@@ -119,7 +119,7 @@ pub(crate) fn apply(ops: &[Op], disk: &mut MemoryDisk, scene: &Scene) -> Vec<(Op
 }
 
 impl Op {
-    /// What was changed, for people.
+    /// A readable description of the changes.
     fn apply(self, disk: &mut MemoryDisk, scene: &Scene) -> Option<String> {
         let files = disk.files();
         let path = pick(&files, self.file)?;
@@ -263,7 +263,7 @@ impl Op {
         let used: Vec<usize> = (0..bytes.len()).step_by(BLOCK).filter(is_used).collect();
         let blocks = bytes.len().div_ceil(BLOCK).max(1);
         match used.get(choice / 8 % used.len().max(1)) {
-            // One behind what is used, now and then.
+            // Sometimes pick the block after the used ones.
             Some(at) if choice % 8 == 0 => (at + BLOCK).min((blocks - 1) * BLOCK),
             Some(at) => *at,
             None => choice % blocks * BLOCK,

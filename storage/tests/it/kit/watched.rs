@@ -1,9 +1,9 @@
 //! A disk that notices a reader or writer without bounds.
 //!
 //! Owns: [`Watched`], budgets around a disk in memory.
-//! Never: changes what the disk does.
+//! Never: changes the disk's behaviour.
 //! Invariants: a run that exceeds its budget panics, so a loop without end becomes a failure.
-//! Source: reliability.md I11.
+//! Source: docs/design/storage.md#invariants (I11).
 
 use std::cell::Cell;
 

@@ -1,9 +1,9 @@
 //! A store over a disk in memory, driven by hand.
 //!
 //! Owns: time, and when each I/O ends.
-//! Never: decides what is right.
+//! Never: judges a result.
 //! Invariants: an I/O that is pending has not touched the disk.
-//! Source: reliability.md 2.1, 3.2.
+//! Source: docs/design/storage.md#device-contract, docs/design/testing.md#simulation.
 
 use std::collections::VecDeque;
 
@@ -68,13 +68,13 @@ impl World {
         world
     }
 
-    /// Takes what the store wants done.
+    /// Collects the store's I/O.
     pub(crate) fn round(&mut self) {
         self.store.close_round(self.now);
         while let Some(io) = self.store.poll_io() {
             self.pending.push_back(io);
         }
-        // Readers see what is stored, as in a broker with one replica.
+        // Readers see every stored record, as in a broker with one replica.
         while let Some(event) = self.store.poll_event() {
             let StoreEvent::Advanced(id) = event else {
                 continue;
@@ -111,7 +111,7 @@ impl World {
         self.store.handle_timeout(self.now).unwrap();
     }
 
-    /// Lets timers run until everything acknowledged has its witness.
+    /// Lets timers run until everything acknowledged has its mark.
     pub(crate) fn come_to_rest(&mut self) {
         for _ in 0..4 {
             self.settle();

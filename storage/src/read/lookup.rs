@@ -2,31 +2,32 @@
 //!
 //! Owns: the walk from segment to block to batch to record.
 //! Never: answers with a batch's base offset when the record can be read.
-//! Invariants: the walk goes forward in offsets, so the first record that qualifies is found; one call looks through a
-//! bounded number of bytes, whatever headers claim.
-//! Source: kafka.md 3.3, 4.7.
+//! Invariants: the search moves forward, so it finds the first matching record. One call searches a bounded number of
+//! bytes, even if headers are wrong.
+//! Source: docs/design/kafka.md#indexes, docs/design/kafka.md#offset-lookup.
 
 use bytes::Bytes;
 use model::batch::{BatchInfo, Records};
 use model::offset::Offset;
-use model::time::Now;
 
-use super::Store;
-use super::read::{Demand, Fetching};
-use crate::ids::LogId;
+use super::index_load::IndexLoads;
+use super::{Fetching, Reader, Sources};
+use crate::cache::CachedBatch;
+use crate::ids::{LogId, SegmentAt};
 use crate::log::TimeLookup;
+use crate::log::state::Log;
 
-/// A step of the walk: go on, or an answer.
+/// The result of one search step.
 enum Step {
     Next(Offset),
     Answer(TimeLookup),
 }
 
-/// How far a lookup came that has to wait, so that it makes progress however small the cache is.
+/// The saved position of a waiting lookup. It guarantees progress even with a small cache.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Resume {
     log: LogId,
-    /// `None` while the largest timestamp is still being looked for.
+    /// `None` during the search for the largest timestamp.
     timestamp: Option<i64>,
     upto: Offset,
     from: Offset,
@@ -37,20 +38,20 @@ pub(super) struct Resume {
 /// Lookups remembered at once.
 const RESUMES_MAX: usize = 64;
 
-/// Bytes of records that one call looks through in vain, besides the batch with which it gets there: the core has
-/// other work. A header that claims a timestamp which none of its records has costs a batch each.
+/// One call yields after searching this many bytes without a match. Each header with a timestamp that none of its records
+/// has costs one batch.
 const SEARCH_BYTES_MAX: usize = 4 << 20;
 
-/// What to do with a batch whose header claims a timestamp that none of its records has.
+/// The handling of a batch whose header has a timestamp that none of its records has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trust {
-    /// Go on: another batch may qualify.
+    /// Continue, because a later batch may match.
     Records,
-    /// Answer with the batch's largest: it is the one that was looked for.
+    /// Answer with the batch's largest record timestamp.
     Header,
 }
 
-/// What is looked for.
+/// The target of a search.
 #[derive(Clone, Copy)]
 struct Wanted {
     timestamp: i64,
@@ -59,21 +60,22 @@ struct Wanted {
     upto: Offset,
 }
 
-impl Store {
-    pub(super) fn look_up_timestamp(
+impl Reader {
+    pub(crate) fn look_up_timestamp(
         &mut self,
-        now: Now,
+        sources: &mut Sources<'_>,
         id: LogId,
         timestamp: i64,
         upto: Offset,
     ) -> TimeLookup {
-        let Some(log) = self.logs.get(&id) else {
+        let Some(log) = sources.shared.logs.get(&id) else {
+            // The caller may hold the id of a deleted log.
             return TimeLookup::NotFound;
         };
         let upto = upto.min(log.log_end);
         let from = log.log_start;
-        self.walk(
-            now,
+        self.search_log(
+            sources,
             id,
             Wanted {
                 timestamp,
@@ -84,24 +86,29 @@ impl Store {
         )
     }
 
-    fn walk(&mut self, now: Now, id: LogId, mut wanted: Wanted) -> TimeLookup {
+    fn search_log(
+        &mut self,
+        sources: &mut Sources<'_>,
+        id: LogId,
+        mut wanted: Wanted,
+    ) -> TimeLookup {
         let key = (id, Some(wanted.timestamp), wanted.upto);
-        if let Some(resume) = self.resumed(key) {
+        if let Some(resume) = self.saved_progress(key) {
             wanted.from = wanted.from.max(resume.from);
         }
         self.searched = 0;
         while wanted.from < wanted.upto {
-            match self.next_step(now, id, wanted) {
+            match self.next_step(sources, id, wanted) {
                 Step::Next(from) => {
                     assert!(from > wanted.from, "the walk goes forward");
                     wanted.from = from;
                     if self.searched > SEARCH_BYTES_MAX {
-                        self.remember(key, wanted.from, -1);
+                        self.save_progress(key, wanted.from, -1);
                         return TimeLookup::Yielded;
                     }
                 }
                 Step::Answer(TimeLookup::Pending) => {
-                    self.remember(key, wanted.from, -1);
+                    self.save_progress(key, wanted.from, -1);
                     return TimeLookup::Pending;
                 }
                 Step::Answer(answer) => return answer,
@@ -110,20 +117,20 @@ impl Store {
         TimeLookup::NotFound
     }
 
-    /// Where an earlier try of the same lookup came to; what lies below does not change.
-    fn resumed(&self, key: (LogId, Option<i64>, Offset)) -> Option<Resume> {
+    /// The position that an earlier call of the same lookup reached.
+    fn saved_progress(&self, key: (LogId, Option<i64>, Offset)) -> Option<Resume> {
         self.resumes
             .iter()
             .find(|resume| resume.key() == key)
             .copied()
     }
 
-    /// Forgets how far lookups in a log came: its records changed.
-    pub(super) fn forget_lookups(&mut self, id: LogId) {
+    /// Drops the saved lookups of a log because compaction changed its records.
+    pub(crate) fn forget_lookups(&mut self, id: LogId) {
         self.resumes.retain(|resume| resume.log != id);
     }
 
-    fn remember(&mut self, key: (LogId, Option<i64>, Offset), from: Offset, largest: i64) {
+    fn save_progress(&mut self, key: (LogId, Option<i64>, Offset), from: Offset, largest: i64) {
         let (log, timestamp, upto) = key;
         let resume = Resume {
             log,
@@ -140,18 +147,28 @@ impl Store {
             self.resumes.pop_front();
         }
         self.resumes.push_back(resume);
+        assert!(
+            self.resumes.len() <= RESUMES_MAX,
+            "the saved lookups are bounded"
+        );
     }
 
-    fn next_step(&mut self, now: Now, id: LogId, wanted: Wanted) -> Step {
-        let Some(log) = self.logs.get(&id) else {
-            return Step::Answer(TimeLookup::NotFound);
-        };
-        let tail_start = log.buffer.first_offset().unwrap_or(log.log_end);
-        if wanted.from >= tail_start {
-            return self.search_tail(id, wanted);
+    fn next_step(&mut self, sources: &mut Sources<'_>, id: LogId, wanted: Wanted) -> Step {
+        debug_assert!(
+            self.searched <= SEARCH_BYTES_MAX,
+            "a lookup yields when its budget is used"
+        );
+        let log = sources.shared.logs.live(id);
+        debug_assert!(
+            wanted.from >= log.log_start,
+            "a lookup never finds a deleted record"
+        );
+        let buffer_start = log.buffer.first_offset().unwrap_or(log.log_end);
+        if wanted.from >= buffer_start {
+            return self.search_buffer(log, wanted);
         }
         if let Some(hole) = log.hole_at(wanted.from) {
-            // A hole is skipped: the first readable record that qualifies is still an honest answer.
+            // The search skips a hole and answers with the first readable match.
             return Step::Next(hole.upto);
         }
         let Some(segment) = log.segment_of(wanted.from) else {
@@ -159,36 +176,37 @@ impl Store {
                 .segments
                 .iter()
                 .find(|segment| segment.base > wanted.from);
-            return Step::Next(next.map_or(tail_start, |segment| segment.base.min(tail_start)));
+            return Step::Next(next.map_or(buffer_start, |segment| segment.base.min(buffer_start)));
         };
         if segment.max_timestamp < wanted.timestamp {
             return Step::Next(segment.upto);
         }
-        let at = crate::ids::SegmentAt {
+        let at = SegmentAt {
             log: id,
             segment: segment.key,
         };
         let end = segment.upto;
         let Some(index) = &segment.index else {
-            self.load_index(at);
+            IndexLoads::load_index(sources.shared, at);
             return Step::Answer(TimeLookup::Pending);
         };
         match index.block_with_timestamp(wanted.from, wanted.timestamp) {
             None => Step::Next(end),
             Some(block) if block.base > wanted.from => Step::Next(block.base),
-            Some(_) => self.search_cached(now, id, wanted),
+            Some(_) => self.search_cached(sources, id, wanted),
         }
     }
 
-    fn search_cached(&mut self, now: Now, id: LogId, wanted: Wanted) -> Step {
-        let Some(block) = self.cache.find(id, wanted.from) else {
-            return match self.fetch_block(now, id, wanted.from, Demand::Wanted) {
+    fn search_cached(&mut self, sources: &mut Sources<'_>, id: LogId, wanted: Wanted) -> Step {
+        let Some(block) = sources.shared.cache.find_block(id, wanted.from) else {
+            // The block is not cached.
+            return match self.fetch_block(sources, id, wanted.from) {
                 Fetching::Pending => Step::Answer(TimeLookup::Pending),
                 Fetching::Damaged => Step::Answer(TimeLookup::Damaged(wanted.from)),
             };
         };
         let end = block.last().map_or(wanted.from, Offset::next);
-        let is_candidate = |batch: &&crate::cache::CachedBatch| {
+        let is_candidate = |batch: &&CachedBatch| {
             batch.max_timestamp >= wanted.timestamp && batch.base < wanted.upto
         };
         let batches: Vec<(Offset, Bytes)> = block
@@ -203,6 +221,10 @@ impl Store {
 
     /// `None` if no record of these qualifies.
     fn search_batches(&mut self, batches: Vec<(Offset, Bytes)>, wanted: Wanted) -> Option<Step> {
+        debug_assert!(
+            batches.is_sorted_by_key(|(last, _)| *last),
+            "the first match has the lowest offset"
+        );
         for (last, bytes) in batches {
             if let Some((offset, timestamp)) = self.search_batch(&bytes, wanted) {
                 return Some(Step::Answer(TimeLookup::Found(offset, timestamp)));
@@ -214,10 +236,11 @@ impl Store {
         None
     }
 
-    fn search_tail(&mut self, id: LogId, wanted: Wanted) -> Step {
-        let Some(log) = self.logs.get(&id) else {
-            return Step::Answer(TimeLookup::NotFound);
-        };
+    fn search_buffer(&mut self, log: &Log, wanted: Wanted) -> Step {
+        debug_assert!(
+            wanted.from >= log.segment_upto,
+            "the segments are searched first"
+        );
         let batches: Vec<(Offset, Bytes)> = log
             .buffer
             .iter_from(wanted.from)
@@ -235,6 +258,10 @@ impl Store {
         self.scratch.clear();
         let found = self.search_records(bytes, &info, wanted);
         self.searched += bytes.len().max(self.scratch.len());
+        debug_assert!(
+            found.is_none_or(|(offset, _)| (wanted.from..wanted.upto).contains(&offset)),
+            "a lookup finds only visible records"
+        );
         found
     }
 
@@ -246,7 +273,7 @@ impl Store {
     ) -> Option<(Offset, i64)> {
         let is_inside = |offset: Offset| offset >= wanted.from && offset < wanted.upto;
         let Ok(records) = Records::open(bytes, info, &mut self.scratch) else {
-            // Records of an unknown shape: the batch is as near as can be told.
+            // The records cannot be decoded, so the batch is the closest answer.
             let base = info.base_offset.max(wanted.from);
             return is_inside(base).then_some((base, info.max_timestamp));
         };
@@ -269,21 +296,22 @@ impl Store {
         }
     }
 
-    pub(super) fn look_up_max_timestamp(
+    pub(crate) fn look_up_max_timestamp(
         &mut self,
-        now: Now,
+        sources: &mut Sources<'_>,
         id: LogId,
         upto: Offset,
     ) -> TimeLookup {
-        let Some(log) = self.logs.get(&id) else {
+        let Some(log) = sources.shared.logs.get(&id) else {
+            // The caller may hold the id of a deleted log.
             return TimeLookup::NotFound;
         };
         let upto = upto.min(log.log_end);
         let from = log.log_start;
-        match self.largest_timestamp(now, id, (from, upto)) {
+        match self.largest_timestamp(sources, id, (from, upto)) {
             Ok(timestamp) if timestamp < 0 => TimeLookup::NotFound,
-            Ok(timestamp) => self.walk(
-                now,
+            Ok(timestamp) => self.search_log(
+                sources,
                 id,
                 Wanted {
                     timestamp,
@@ -296,47 +324,49 @@ impl Store {
         }
     }
 
-    /// The largest timestamp that headers in `[from, upto)` claim, by whole segments and blocks where
-    /// possible; -1 if none.
+    /// The largest header timestamp in `[from, upto)`, or -1. It uses the summaries of whole segments and blocks where it
+    /// can.
     fn largest_timestamp(
         &mut self,
-        now: Now,
+        sources: &mut Sources<'_>,
         id: LogId,
         (from, upto): (Offset, Offset),
     ) -> Result<i64, TimeLookup> {
         let key = (id, None, upto);
         let (mut next, mut largest) = (from, -1);
-        if let Some(resume) = self.resumed(key).filter(|resume| resume.from >= from) {
+        if let Some(resume) = self
+            .saved_progress(key)
+            .filter(|resume| resume.from >= from)
+        {
             (next, largest) = (resume.from, resume.largest);
         }
         while next < upto {
-            match self.largest_step(now, id, (next, upto)) {
+            match self.largest_step(sources, id, (next, upto)) {
                 Ok((reached, timestamp)) => {
                     assert!(reached > next, "the walk goes forward");
                     next = reached;
                     largest = largest.max(timestamp);
                 }
                 Err(answer) => {
-                    self.remember(key, next, largest);
+                    self.save_progress(key, next, largest);
                     return Err(answer);
                 }
             }
         }
-        self.remember(key, next, largest);
+        self.save_progress(key, next, largest);
         Ok(largest)
     }
 
     fn largest_step(
         &mut self,
-        now: Now,
+        sources: &mut Sources<'_>,
         id: LogId,
         (from, upto): (Offset, Offset),
     ) -> Result<(Offset, i64), TimeLookup> {
-        let Some(log) = self.logs.get(&id) else {
-            return Err(TimeLookup::NotFound);
-        };
-        let tail_start = log.buffer.first_offset().unwrap_or(log.log_end);
-        if from >= tail_start {
+        let log = sources.shared.logs.live(id);
+        debug_assert!(upto <= log.log_end, "a lookup stays inside the log");
+        let buffer_start = log.buffer.first_offset().unwrap_or(log.log_end);
+        if from >= buffer_start {
             let batches = log
                 .buffer
                 .iter_from(from)
@@ -352,20 +382,20 @@ impl Store {
         let Some(segment) = log.segment_of(from) else {
             let next = log.segments.iter().find(|segment| segment.base > from);
             return Ok((
-                next.map_or(tail_start, |next| next.base.min(tail_start)),
+                next.map_or(buffer_start, |next| next.base.min(buffer_start)),
                 -1,
             ));
         };
         if segment.base >= from && segment.upto <= upto {
             return Ok((segment.upto, segment.max_timestamp));
         }
-        let at = crate::ids::SegmentAt {
+        let at = SegmentAt {
             log: id,
             segment: segment.key,
         };
         let end = segment.upto;
         let Some(index) = &segment.index else {
-            self.load_index(at);
+            IndexLoads::load_index(sources.shared, at);
             return Err(TimeLookup::Pending);
         };
         match index.block_of(from) {
@@ -373,18 +403,18 @@ impl Store {
             Some(block) if block.base >= from && block.upto <= upto => {
                 Ok((block.upto, block.max_timestamp))
             }
-            Some(_) => self.largest_cached(now, id, (from, upto)),
+            Some(_) => self.largest_cached(sources, id, (from, upto)),
         }
     }
 
     fn largest_cached(
         &mut self,
-        now: Now,
+        sources: &mut Sources<'_>,
         id: LogId,
         (from, upto): (Offset, Offset),
     ) -> Result<(Offset, i64), TimeLookup> {
-        let Some(block) = self.cache.find(id, from) else {
-            return Err(match self.fetch_block(now, id, from, Demand::Wanted) {
+        let Some(block) = sources.shared.cache.find_block(id, from) else {
+            return Err(match self.fetch_block(sources, id, from) {
                 Fetching::Pending => TimeLookup::Pending,
                 Fetching::Damaged => TimeLookup::Damaged(from),
             });

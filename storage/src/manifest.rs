@@ -1,59 +1,57 @@
 //! The manifest of one core: records in order, one group in flight, a new generation when it is full.
 //!
-//! Owns: record numbers, what is to happen once a record is durable, the manifest's files.
-//! Never: knows what records mean.
-//! Invariants: follow-ups run in record order, each after its record is durable; a generation is written
-//! whole before the one before it is closed by `Switched`, and only then takes records; records that no
-//! later group witnesses are followed by a seal, and a seal by nothing.
-//! Source: reliability.md 2.2, 2.3 I5 to I8, 2.4.
+//! Owns: record numbers, the follow-ups of durable records, and the manifest files.
+//! Never: interprets a record.
+//! Invariants: follow-ups run in record order, each after its record is durable. A new generation is complete before the
+//! old one gets `Switched`, and takes records only after that. An idle manifest ends with one mark group.
+//! Source: docs/design/storage.md#layout, docs/design/storage.md#invariants (I5 to I8), docs/design/recovery.md#verdicts.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
 use model::ids::ShardId;
+use model::invariant;
 use model::limits::BLOCK_BYTES;
 use model::offset::Offset;
 use model::time::Instant;
+use model::wire::Writer;
 
-use super::journal::MARK_AFTER;
 use crate::buffers::Pieces;
 use crate::format::frame::{CrossMark, Frame};
 use crate::format::layout::manifest_path;
-use crate::format::manifest::{FLAG_CHECKPOINT_END, GroupWriter, ManifestHeader, Record};
+use crate::format::manifest::{
+    FLAG_CHECKPOINT_END, GROUP_RECORDS_MAX, GroupWriter, ManifestHeader, RECORD_BYTES_MAX, Record,
+};
 use crate::format::{Uid, round_up};
 use crate::ids::{FileKey, LogId, SegmentAt};
 use crate::io::FileOp;
 use crate::io::outbox::{Outbox, Purpose};
-use model::wire::Writer;
 
-/// Records of one group at most.
-const GROUP_RECORDS_MAX: usize = 4_096;
+/// The idle time after which the journal or the manifest writes a mark group.
+pub(crate) const MARK_AFTER: Duration = Duration::from_millis(5);
 
-/// Time after which a journal that went on is named by a group of its own, if no record is written.
+/// The idle time after which an outstanding cross mark gets a group of its own.
 pub(crate) const CROSS_MARK_AFTER: Duration = Duration::from_secs(1);
-
-/// Upper bound of one encoded record.
-const RECORD_BYTES_MAX: u64 = 96;
 
 /// One block.
 const BLOCK: u64 = BLOCK_BYTES as u64;
 
-/// What follows when a record is durable.
+/// The follow-up of a record, which runs when the record is durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Then {
     /// Groups may be written to the segment.
     SegmentReady(SegmentAt, FileKey),
     /// Groups may be written to the journal file.
-    JournalPresent(FileKey),
+    JournalActive(FileKey),
     /// The journal file is free.
     JournalRetired(FileKey),
     /// Readers see the new log start.
     LogStart(LogId, Offset),
     /// These files are removed (I6).
     Remove(Vec<String>),
-    /// Zeros behind the end of a sealed segment are given back.
-    GiveBack(SegmentAt),
+    /// The zeros after the end of a sealed segment are trimmed.
+    Trim(SegmentAt),
     /// The orderly stop is complete.
     Stopped,
 }
@@ -65,20 +63,24 @@ pub(crate) struct ManifestFile {
     pub(crate) uid: Uid,
     pub(crate) generation: u64,
     pub(crate) len: u64,
-    /// Where the next group goes.
+    /// The position of the next group.
     pub(crate) position: u64,
     pub(crate) next_seq: u64,
     pub(crate) durable_seq: u64,
     /// Newest durable group with records.
     pub(crate) record_seq: u64,
-    /// Witness in the newest group written.
+    /// The durability mark in the newest group written.
     pub(crate) marked_seq: u64,
     pub(crate) prev_hash: u64,
 }
 
 impl ManifestFile {
-    /// Whether the newest records are witnessed by nothing on the device or on its way there.
+    /// Whether no mark, written or in flight, covers the newest records.
     fn wants_mark_group(&self) -> bool {
+        debug_assert!(
+            self.record_seq <= self.durable_seq,
+            "only durable records ask for a mark"
+        );
         self.record_seq > self.marked_seq
     }
 
@@ -87,7 +89,7 @@ impl ManifestFile {
         self.len.saturating_sub(self.position + BLOCK)
     }
 
-    /// Encodes one group at the present position and moves on; gives where it goes and its length.
+    /// Encodes the next group and advances the position. Returns the group's position and length.
     fn encode<'a>(
         &mut self,
         writer: &mut GroupWriter,
@@ -119,18 +121,18 @@ impl ManifestFile {
     }
 }
 
-/// The next generation on its way.
+/// The state of the next generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Successor {
     /// None is needed.
     None,
     /// The file is being created.
     Creating(ManifestFile),
-    /// It may be filled.
+    /// The file is ready for a checkpoint.
     Created(ManifestFile),
     /// Header and checkpoint are being written.
     Filling(ManifestFile),
-    /// The present file is being closed in its favour.
+    /// The `Switched` record is being written to the current file.
     Switching(ManifestFile),
 }
 
@@ -147,32 +149,38 @@ pub(crate) struct Manifest {
     /// Number of the newest record ever queued; records count from 1.
     newest_record: u64,
     durable_record: u64,
-    /// Records covered by the write under way.
+    /// Records covered by the write in flight.
     inflight_record: Option<u64>,
-    /// When silence is over.
-    pub(crate) mark_at: Option<Instant>,
-    pub(crate) is_mark_due: bool,
+    /// When a mark group is due.
+    mark_at: Option<Instant>,
+    is_mark_due: bool,
     thens: VecDeque<(u64, Then)>,
     ready: VecDeque<Then>,
     /// Generations up to this one were tried: a path is never used twice.
     tried: u64,
-    /// Whether the device has room for another file.
-    pub(crate) may_grow: bool,
     /// Whether the store stops: no file is prepared any more.
-    pub(crate) is_ending: bool,
-    /// What is durable of the journal.
+    is_stopping: bool,
+    /// The durable end of the journal.
     journal: CrossMark,
     /// Its newest durable group with data.
-    journal_substantial: u64,
-    /// What the newest group says of it.
-    claimed: u64,
-    /// Puts each group together.
+    journal_data_seq: u64,
+    /// The journal sequence in the newest cross mark.
+    journal_marked: u64,
+    /// The encoder of groups.
     writer: GroupWriter,
 }
 
 impl Manifest {
-    /// A manifest that goes on in `file`, which recovery began and the shell is opening.
+    /// Continues the manifest in `file`, which recovery wrote and the shell is opening.
     pub(crate) fn new(shard: ShardId, bytes_min: u64, file: ManifestFile) -> Self {
+        assert!(
+            file.position.is_multiple_of(BLOCK),
+            "the next group starts on a block"
+        );
+        assert!(
+            file.durable_seq + 1 == file.next_seq,
+            "recovery leaves no group in flight"
+        );
         Self {
             shard,
             bytes_min: bytes_min.max(4 * BLOCK),
@@ -188,23 +196,26 @@ impl Manifest {
             thens: VecDeque::new(),
             ready: VecDeque::new(),
             tried: file.generation,
-            may_grow: true,
-            is_ending: false,
+            is_stopping: false,
             journal: CrossMark::default(),
-            journal_substantial: 0,
-            claimed: 0,
+            journal_data_seq: 0,
+            journal_marked: 0,
             writer: GroupWriter::default(),
         }
     }
 
-    /// Queues a record; gives its number.
+    /// Queues a record. Returns its number.
     pub(crate) fn push(&mut self, record: Record) -> u64 {
+        debug_assert!(
+            !matches!(record, Record::Switched { .. }),
+            "only the manifest itself ends a generation"
+        );
         self.queue.push_back(record);
         self.newest_record += 1;
         self.newest_record
     }
 
-    /// Queues a record and what follows once it is durable.
+    /// Queues a record with a follow-up. Returns the record's number.
     pub(crate) fn push_then(&mut self, record: Record, then: Then) -> u64 {
         let number = self.push(record);
         self.thens.push_back((number, then));
@@ -213,10 +224,14 @@ impl Manifest {
 
     /// Every record up to this number is durable.
     pub(crate) fn durable_record(&self) -> u64 {
+        debug_assert!(
+            self.durable_record <= self.newest_record,
+            "only a queued record becomes durable"
+        );
         self.durable_record
     }
 
-    /// What is durable of it, for the journal's groups.
+    /// The durable end of the manifest, for the cross mark in journal groups.
     pub(crate) fn cross_mark(&self) -> CrossMark {
         CrossMark {
             of: self.file.generation,
@@ -224,9 +239,9 @@ impl Manifest {
         }
     }
 
-    /// The newest durable group with records; nothing in an orderly stop.
+    /// The newest durable group with records. It is empty during a stop.
     pub(crate) fn newest_record(&self) -> CrossMark {
-        match self.is_ending {
+        match self.is_stopping {
             true => CrossMark::default(),
             false => CrossMark {
                 of: self.file.generation,
@@ -235,34 +250,68 @@ impl Manifest {
         }
     }
 
-    /// What is durable of the journal, and its newest group that is worth a claim of its own.
-    pub(crate) fn note_journal(&mut self, journal: CrossMark, substantial: u64) {
-        (self.journal, self.journal_substantial) = (journal, substantial);
+    /// Records the durable end of the journal and its newest durable group with batches.
+    pub(crate) fn note_journal(&mut self, journal: CrossMark, data_seq: u64) {
+        debug_assert!(
+            data_seq <= journal.through,
+            "only a durable group asks for a cross mark"
+        );
+        debug_assert!(
+            journal.through >= self.journal.through,
+            "the durable end of the journal only rises"
+        );
+        (self.journal, self.journal_data_seq) = (journal, data_seq);
     }
 
-    /// What the next group says of the journal. In an orderly stop its files go in any order, so nothing then.
-    fn claim(&mut self) -> CrossMark {
-        let is_said = !self.is_ending;
-        self.claimed = self.journal.through;
-        if is_said {
+    /// The cross mark for the next group. It is empty during a stop, because journal files then retire in any order.
+    fn next_cross_mark(&mut self) -> CrossMark {
+        let is_marked = !self.is_stopping;
+        self.journal_marked = self.journal.through;
+        if is_marked {
             self.journal
         } else {
             CrossMark::default()
         }
     }
 
-    /// Whether what no group says of the journal is worth one.
+    /// Whether the journal has advanced enough to need a group for the cross mark alone.
     fn wants_cross_mark(&self) -> bool {
-        let is_said = self.journal_substantial <= self.claimed || self.is_ending;
-        !is_said && self.may_write() && self.queue.is_empty() && !self.is_filling_up()
+        let is_marked = self.journal_data_seq <= self.journal_marked || self.is_stopping;
+        !is_marked && self.may_write() && self.queue.is_empty() && !self.is_filling_up()
+    }
+
+    /// Stops preparing files and writing cross marks.
+    pub(crate) fn begin_stop(&mut self) {
+        assert!(!self.is_stopping, "a stop begins once");
+        self.is_stopping = true;
+    }
+
+    /// Makes a needed mark group due without waiting for its timer.
+    pub(crate) fn hasten_mark_group(&mut self) {
+        debug_assert!(self.is_stopping, "only a stop skips the idle time");
+        self.is_mark_due = true;
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.mark_at
+    }
+
+    pub(crate) fn handle_timeout(&mut self, now: Instant) {
+        self.is_mark_due |= self.mark_at.take_if(|due| *due <= now).is_some();
     }
 
     /// Next follow-up that is due.
     pub(crate) fn poll_ready(&mut self) -> Option<Then> {
+        debug_assert!(
+            self.thens
+                .front()
+                .is_none_or(|(after, _)| *after > self.durable_record),
+            "no due follow-up is left waiting"
+        );
         self.ready.pop_front()
     }
 
-    /// Whether a checkpoint of everything is to be taken now, with [`Self::fill`].
+    /// Whether a checkpoint of everything is to be taken now, with [`Self::write_checkpoint`].
     pub(crate) fn wants_checkpoint(&self) -> bool {
         matches!(self.successor, Successor::Created(_))
             && self.is_filling_up()
@@ -270,14 +319,14 @@ impl Manifest {
             && self.inflight_record.is_none()
     }
 
-    /// Starts a group of records, if that can be.
-    pub(crate) fn seal(&mut self, outbox: &mut Outbox) {
+    /// Writes a group of queued records if the file can take one.
+    pub(crate) fn write_queued(&mut self, outbox: &mut Outbox) {
         if self.may_write() {
             self.write_group(outbox);
         }
     }
 
-    /// Whether the present file may take a group.
+    /// Whether the current file may take a group.
     fn may_write(&self) -> bool {
         let is_present = matches!(
             self.successor,
@@ -286,15 +335,15 @@ impl Manifest {
         is_present && self.is_open && self.inflight_record.is_none()
     }
 
-    /// Whether silence behind the newest records is to be sealed, and can be.
+    /// Whether the newest records need a mark group, and one can be written.
     pub(crate) fn wants_mark_group(&self) -> bool {
         let is_quiet = self.may_write() && self.queue.is_empty();
         is_quiet && self.file.wants_mark_group() && self.file.room() >= BLOCK
     }
 
-    /// Writes the seal once it is due, or starts the wait for silence.
+    /// Writes a mark group if one is due, or starts its timer.
     pub(crate) fn schedule_mark_group(&mut self, outbox: &mut Outbox, now: Instant) {
-        let silence = match (self.wants_mark_group(), self.wants_cross_mark()) {
+        let idle = match (self.wants_mark_group(), self.wants_cross_mark()) {
             (true, _) => MARK_AFTER,
             (false, true) => CROSS_MARK_AFTER,
             (false, false) => {
@@ -307,27 +356,35 @@ impl Manifest {
             self.inflight_record = Some(self.durable_record);
             self.write_records(outbox, 0);
         } else {
-            let due = now.after(silence);
+            let due = now.after(idle);
             self.mark_at = Some(self.mark_at.map_or(due, |at| at.min(due)));
         }
     }
 
-    /// Whether the next generation's file is to be created, with [`Self::create_successor`]. There is always
-    /// one ahead: on a full device, room is made by records.
+    /// Whether [`Self::create_successor`] should be called. One file is always kept in reserve, because freeing space on a
+    /// full device needs records.
     pub(crate) fn wants_successor(&self) -> bool {
-        let is_wanted = !self.is_ending || self.is_filling_up();
-        self.successor == Successor::None && self.is_open && self.may_grow && is_wanted
+        let is_wanted = !self.is_stopping || self.is_filling_up();
+        self.successor == Successor::None && self.is_open && is_wanted
     }
 
     fn is_filling_up(&self) -> bool {
         self.file.room() < self.file.len / 4
     }
 
-    /// Creates the next generation's file, for a checkpoint of so many records.
+    /// Creates the next generation's file, sized for a checkpoint of `records_now` records.
     pub(crate) fn create_successor(&mut self, outbox: &mut Outbox, uid: Uid, records_now: u64) {
+        assert!(
+            self.successor == Successor::None,
+            "one successor is prepared at a time"
+        );
         let needed = 4 * (records_now * RECORD_BYTES_MAX + 4 * BLOCK);
         let len = needed.max(self.bytes_min).next_multiple_of(BLOCK);
         let generation = self.tried + 1;
+        assert!(
+            generation > self.file.generation,
+            "recovery chooses the highest generation"
+        );
         self.tried = generation;
         let key = outbox.file_key();
         let file = ManifestFile {
@@ -350,26 +407,30 @@ impl Manifest {
                 file: key,
                 path,
                 len,
-                // It is written with the checkpoint.
+                // The header is written with the checkpoint.
                 head: Bytes::new(),
             },
         );
     }
 
-    /// Records that one more group may have.
-    fn fitting(&self) -> usize {
+    /// The number of records that fit into the next group.
+    fn fitting_records(&self) -> usize {
         let fitting = self.file.room().saturating_sub(BLOCK) / RECORD_BYTES_MAX;
         usize::try_from(fitting).map_or(GROUP_RECORDS_MAX, |count| count.min(GROUP_RECORDS_MAX))
     }
 
-    /// Whether records wait for another file, and none is on its way.
+    /// Whether records wait for a new file and none is being prepared.
     pub(crate) fn is_stuck(&self) -> bool {
-        let is_waiting = !self.queue.is_empty() && self.fitting() == 0;
+        let is_waiting = !self.queue.is_empty() && self.fitting_records() == 0;
         is_waiting && self.may_write() && self.successor == Successor::None
     }
 
     fn write_group(&mut self, outbox: &mut Outbox) {
-        let count = self.queue.len().min(self.fitting());
+        debug_assert!(
+            self.inflight_record.is_none(),
+            "one manifest group is in flight at a time"
+        );
+        let count = self.queue.len().min(self.fitting_records());
         if count == 0 {
             return;
         }
@@ -378,17 +439,25 @@ impl Manifest {
         self.inflight_record = Some(self.newest_record - waiting);
     }
 
-    /// Writes so many of the oldest records in one group.
+    /// Writes the `count` oldest records as one group.
     fn write_records(&mut self, outbox: &mut Outbox, count: usize) {
-        let claim = self.claim();
+        let cross_mark = self.next_cross_mark();
         let records = self.queue.iter().take(count);
-        let (position, len) = self.file.encode(&mut self.writer, records, (0, claim));
+        let (position, len) = self.file.encode(&mut self.writer, records, (0, cross_mark));
         self.queue.drain(..count);
-        self.issue(outbox, position, len);
+        self.issue_group(outbox, position, len);
+        assert!(
+            self.file.position + BLOCK <= self.file.len,
+            "a block stays free for the `Switched` record"
+        );
     }
 
-    /// Writes the group that was put together to the present file.
-    fn issue(&self, outbox: &mut Outbox, position: u64, len: u32) {
+    /// Writes the encoded group to the current file.
+    fn issue_group(&self, outbox: &mut Outbox, position: u64, len: u32) {
+        assert!(
+            self.is_open,
+            "the manifest is written only after it was opened"
+        );
         let group = outbox.draft(&self.writer.parts());
         let place = (self.file.key, position);
         outbox.write(
@@ -399,52 +468,61 @@ impl Manifest {
         );
     }
 
-    /// The shell opened the file that recovery began.
-    pub(crate) fn opened(&mut self) {
+    /// Handles the opening of the file that recovery wrote.
+    pub(crate) fn handle_opened(&mut self) {
+        assert!(!self.is_open, "the manifest is opened once");
         self.is_open = true;
     }
 
-    /// The next generation's file exists.
-    pub(crate) fn created(&mut self) {
-        match self.successor {
-            Successor::Creating(file) => self.successor = Successor::Created(file),
-            other => self.successor = other,
-        }
+    /// Handles the creation of the next generation's file.
+    pub(crate) fn handle_file_created(&mut self) {
+        let Successor::Creating(file) = self.successor else {
+            invariant!("a created manifest file was requested")
+        };
+        self.successor = Successor::Created(file);
     }
 
     /// The next generation's file could not be created; it is tried again when there is room.
-    pub(crate) fn create_failed(&mut self, outbox: &mut Outbox) {
-        if let Successor::Creating(file) = self.successor {
-            let path = manifest_path(self.shard, file.generation);
-            outbox.file(Purpose::Cleanup, FileOp::Remove { path });
-        }
+    pub(crate) fn handle_create_failed(&mut self, outbox: &mut Outbox) {
+        let Successor::Creating(file) = self.successor else {
+            invariant!("a failed manifest file was requested")
+        };
+        outbox.remove_file(manifest_path(self.shard, file.generation));
         self.successor = Successor::None;
     }
 
     /// Removes the next generation's file, which was not needed.
     pub(crate) fn drop_successor(&mut self, outbox: &mut Outbox) {
         if let Successor::Created(file) = self.successor {
-            self.abandon(outbox, file);
+            self.abandon_successor(outbox, file);
         }
     }
 
-    fn abandon(&mut self, outbox: &mut Outbox, file: ManifestFile) {
-        outbox.file(Purpose::Cleanup, FileOp::Close { file: file.key });
+    fn abandon_successor(&mut self, outbox: &mut Outbox, file: ManifestFile) {
+        assert!(
+            file.key != self.file.key,
+            "the current manifest is never abandoned"
+        );
+        outbox.close_file(file.key);
         let path = manifest_path(self.shard, file.generation);
-        outbox.file(Purpose::Cleanup, FileOp::Remove { path });
+        outbox.remove_file(path);
         self.successor = Successor::None;
     }
 
-    /// Writes header and checkpoint of the next generation. `checkpoint` says everything that is true
-    /// now, so records in the queue are part of it.
-    pub(crate) fn fill(&mut self, outbox: &mut Outbox, checkpoint: &[Record]) {
+    /// Writes the header and checkpoint of the next generation. The checkpoint describes the current state, so it replaces
+    /// the queued records.
+    pub(crate) fn write_checkpoint(&mut self, outbox: &mut Outbox, checkpoint: &[Record]) {
+        assert!(
+            self.inflight_record.is_none(),
+            "a checkpoint does not overtake a group"
+        );
         let Successor::Created(mut file) = self.successor else {
-            return;
+            invariant!("a checkpoint goes to a created file")
         };
         let needed = u64::try_from(checkpoint.len()).unwrap_or(u64::MAX) * RECORD_BYTES_MAX;
         if 2 * needed + 4 * BLOCK > file.len {
-            // The world grew since the file was created: a larger one is needed.
-            return self.abandon(outbox, file);
+            // The state has grown since the file was created, so a larger file is needed.
+            return self.abandon_successor(outbox, file);
         }
         let header = ManifestHeader {
             uid: file.uid,
@@ -455,19 +533,23 @@ impl Manifest {
         let len = usize::try_from(needed).unwrap_or(usize::MAX);
         let mut whole = Writer::with_capacity(len + (1 + groups) * BLOCK_BYTES);
         header.encode_into(&mut whole);
-        let claim = self.claim();
+        let cross_mark = self.next_cross_mark();
         for number in 0..groups {
             let rest = checkpoint.get(number * GROUP_RECORDS_MAX..).unwrap_or(&[]);
             let records = rest.get(..rest.len().min(GROUP_RECORDS_MAX)).unwrap_or(&[]);
             let is_last = number + 1 == groups;
             let flags = if is_last { FLAG_CHECKPOINT_END } else { 0 };
-            file.encode(&mut self.writer, records.iter(), (flags, claim));
+            file.encode(&mut self.writer, records.iter(), (flags, cross_mark));
             for part in self.writer.parts() {
                 whole.raw(part);
             }
             // The next group starts on a block.
             whole.pad_to(round_up(whole.len()));
         }
+        assert!(
+            whole.len() as u64 == file.position,
+            "the groups of a checkpoint are where their headers say"
+        );
         self.queue.clear();
         self.inflight_record = Some(self.newest_record);
         self.successor = Successor::Filling(file);
@@ -476,30 +558,38 @@ impl Manifest {
         outbox.write(Purpose::ManifestHead(file.key), (file.key, 0), pieces, len);
     }
 
-    /// Header and checkpoint are durable: the present file names its successor, or there was none.
-    pub(crate) fn filled(&mut self, outbox: &mut Outbox) {
+    /// Writes `Switched` to the current file now that the checkpoint of its successor is durable.
+    pub(crate) fn handle_checkpoint_written(&mut self, outbox: &mut Outbox) {
+        assert!(
+            self.inflight_record.is_some(),
+            "a checkpoint counts only after `Switched`"
+        );
         let Successor::Filling(mut next) = self.successor else {
-            return;
+            invariant!("a completed checkpoint was in flight")
         };
-        // The flag that ends the checkpoint witnesses it.
+        // The end flag proves that the checkpoint is complete, so it needs no mark group.
         next.durable_seq = next.next_seq - 1;
-        let claim = self.claim();
+        let cross_mark = self.next_cross_mark();
         let record = Record::Switched {
             generation: next.generation,
         };
         let records = std::iter::once(&record);
-        let (position, len) = self.file.encode(&mut self.writer, records, (0, claim));
-        self.issue(outbox, position, len);
+        let (position, len) = self.file.encode(&mut self.writer, records, (0, cross_mark));
+        self.issue_group(outbox, position, len);
         self.successor = Successor::Switching(next);
     }
 
-    /// The group under way is durable.
-    pub(crate) fn written(&mut self, outbox: &mut Outbox) {
+    /// Handles the completed write of a group.
+    pub(crate) fn handle_group_written(&mut self, outbox: &mut Outbox) {
         if let Successor::Switching(next) = self.successor {
+            assert!(
+                next.durable_seq > 0,
+                "the old generation is removed only after the new one is durable"
+            );
             let old = std::mem::replace(&mut self.file, next);
-            outbox.file(Purpose::Cleanup, FileOp::Close { file: old.key });
+            outbox.close_file(old.key);
             let path = manifest_path(self.shard, old.generation);
-            outbox.file(Purpose::Cleanup, FileOp::Remove { path });
+            outbox.remove_file(path);
             self.successor = Successor::None;
         } else {
             let is_mark_group = self.inflight_record == Some(self.durable_record);
@@ -512,21 +602,20 @@ impl Manifest {
     }
 
     fn finish_write(&mut self) {
-        if let Some(number) = self.inflight_record.take() {
-            assert!(
-                number >= self.durable_record,
-                "records become durable in order"
-            );
-            self.durable_record = number;
+        let Some(number) = self.inflight_record.take() else {
+            invariant!("a completed manifest group was in flight")
+        };
+        assert!(
+            number >= self.durable_record,
+            "records become durable in order"
+        );
+        self.durable_record = number;
+        while let Some((_, then)) = self.thens.pop_front_if(|(after, _)| *after <= number) {
+            self.ready.push_back(then);
         }
-        while self
-            .thens
-            .front()
-            .is_some_and(|(number, _)| *number <= self.durable_record)
-        {
-            if let Some((_, then)) = self.thens.pop_front() {
-                self.ready.push_back(then);
-            }
-        }
+        debug_assert!(
+            self.durable_record + self.queue.len() as u64 == self.newest_record,
+            "every record is durable or queued"
+        );
     }
 }

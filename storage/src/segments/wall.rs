@@ -1,22 +1,21 @@
-//! The wall clock, as far as deletion by age believes it.
+//! A wall clock for retention that ignores sudden jumps forward.
 //!
 //! Owns: [`TrustedWall`].
-//! Never: holds up a clock that only runs, or goes back: that deletes less, not more.
-//! Invariants: what it gives is at most the wall clock, or the monotonic clock's continuation of it.
-//! Source: reliability.md 2.8 (clock jumps must not delete data).
+//! Never: corrects a clock that goes back, because that deletes less.
+//! Invariants: the trusted time is never ahead of the wall clock.
+//! Source: docs/design/storage.md#retention (clock jumps must not delete data).
 
 use std::time::Duration;
 
 use model::time::{Instant, Now};
 
-/// Further ahead than this of what the monotonic clock says is a jump.
+/// A lead over the monotonic clock of more than this is a jump.
 const JUMP_MS: i64 = 60_000;
 
-/// How long the clock must stay where it jumped to before it is believed: time for an operator or a time
-/// server to put it right.
+/// A jump is trusted after this long. An operator or a time server can correct the clock before then.
 const BELIEVED_AFTER: Duration = Duration::from_secs(3_600);
 
-/// The newest time that was believed, and since when the clock is ahead of it.
+/// The last trusted time, and the start of the current jump.
 #[derive(Debug)]
 pub(crate) struct TrustedWall {
     at: Instant,
@@ -48,9 +47,13 @@ impl TrustedWall {
         }
     }
 
-    /// As [`Self::peek`], and looks where the clock stands; to be called every few seconds.
+    /// Like [`Self::peek`], but also tracks jumps. Call it every few seconds.
     pub(crate) fn read(&mut self, now: Now) -> i64 {
         let believed = self.peek(now);
+        debug_assert!(
+            believed <= now.wall.as_millis(),
+            "the trusted time never runs ahead"
+        );
         if believed == now.wall.as_millis() {
             *self = Self::new(now);
         } else {

@@ -1,11 +1,13 @@
 //! Which segment files are open, and which to close when there are too many.
 //!
 //! Owns: the bound on open segment files.
-//! Never: closes a file with I/O under way.
+//! Never: closes a file with I/O in flight.
 //! Invariants: every open file is known here once.
-//! Source: reliability.md 2.2 (2,000 descriptors per core).
+//! Source: docs/design/storage.md#layout (2,000 descriptors per core).
 
 use std::collections::{BTreeMap, VecDeque};
+
+use model::invariant;
 
 use crate::ids::{FileKey, SegmentAt};
 
@@ -14,7 +16,7 @@ struct OpenFile {
     owner: SegmentAt,
     uses: u32,
     is_referenced: bool,
-    /// Its segment is gone: close when the last use ends.
+    /// Whether the file closes when its last use ends.
     is_doomed: bool,
 }
 
@@ -51,17 +53,19 @@ impl OpenFiles {
 
     /// An I/O on it starts.
     pub(crate) fn begin_use(&mut self, key: FileKey) {
-        if let Some(file) = self.files.get_mut(&key) {
-            file.uses += 1;
-            file.is_referenced = true;
-        }
+        let Some(file) = self.files.get_mut(&key) else {
+            invariant!("I/O starts only on an open file")
+        };
+        debug_assert!(!file.is_doomed, "no I/O starts on a removed segment");
+        file.uses += 1;
+        file.is_referenced = true;
     }
 
-    /// An I/O on it ended; true if the file is to be closed now.
+    /// An I/O on it ended. Returns true if the file is to be closed now.
     #[must_use]
     pub(crate) fn end_use(&mut self, key: FileKey) -> bool {
         let Some(file) = self.files.get_mut(&key) else {
-            return false;
+            invariant!("a file stays open while it is in use")
         };
         assert!(file.uses > 0, "uses are counted");
         file.uses -= 1;
@@ -72,12 +76,13 @@ impl OpenFiles {
         is_over
     }
 
-    /// Its segment is gone; true if the file is to be closed now.
+    /// Marks a file for closing. Returns true if it is idle and must be closed now.
     #[must_use]
     pub(crate) fn doom(&mut self, key: FileKey) -> bool {
         let Some(file) = self.files.get_mut(&key) else {
-            return false;
+            invariant!("the file of a segment is open")
         };
+        assert!(!file.is_doomed, "a segment releases its file once");
         file.is_doomed = true;
         let is_idle = file.uses == 0;
         if is_idle {
@@ -86,14 +91,18 @@ impl OpenFiles {
         is_idle
     }
 
-    /// A file to close because there are too many; forgotten here.
+    /// Removes and returns an idle file if too many are open.
     pub(crate) fn poll_victim(&mut self) -> Option<(FileKey, SegmentAt)> {
+        debug_assert!(
+            self.queue.len() == self.files.len(),
+            "every open file can be evicted"
+        );
         let mut turns = self.queue.len() * 2;
         while self.files.len() > self.files_max && turns > 0 {
             turns -= 1;
             let key = self.queue.pop_front()?;
             let Some(file) = self.files.get_mut(&key) else {
-                continue;
+                invariant!("a closed file leaves the queue")
             };
             if file.uses > 0 || file.is_referenced || file.is_doomed {
                 file.is_referenced = false;
@@ -108,6 +117,10 @@ impl OpenFiles {
     }
 
     fn forget(&mut self, key: FileKey) {
+        debug_assert!(
+            self.files.get(&key).is_some_and(|file| file.uses == 0),
+            "a file with I/O in flight stays open"
+        );
         self.files.remove(&key);
         self.queue.retain(|queued| *queued != key);
     }

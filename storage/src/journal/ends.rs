@@ -1,9 +1,9 @@
-//! Where logs ended in the newest journal groups, for the groups after them to repeat.
+//! The log end offsets of recent journal groups, which later groups repeat.
 //!
-//! Owns: what the next group says of those before it.
-//! Never: looks at the device.
-//! Invariants: the group before is always spoken of; those before that one as far as [`WINDOW_BYTES`] reach.
-//! Source: reliability.md 2.4, 2.6.
+//! Owns: the contents of the next group's Ends entry.
+//! Never: performs I/O.
+//! Invariants: an entry always covers the previous group, and older groups within [`WINDOW_BYTES`].
+//! Source: docs/design/recovery.md#verdicts, docs/design/recovery.md#damage.
 
 use std::collections::VecDeque;
 
@@ -12,7 +12,7 @@ use model::offset::Offset;
 use crate::format::ends::Ends;
 use crate::ids::LogId;
 
-/// Groups that start within so many bytes before a group are spoken of in it: rot rarely takes more at once.
+/// An entry covers the groups that start within this distance. Corruption rarely destroys more at once.
 const WINDOW_BYTES: u64 = 64 * 1024;
 
 /// One group.
@@ -32,12 +32,12 @@ pub(crate) struct RecentEnds {
     position: u64,
     /// Emptied lists, kept for their memory; never more than there were groups at once.
     spare: Vec<Vec<(LogId, Offset)>>,
-    /// What the newest group said, kept for its memory.
-    said: Ends,
+    /// The newest entry, kept to reuse its memory.
+    entry: Ends,
 }
 
 impl RecentEnds {
-    /// What the next group says; `None` for the first of a lineage.
+    /// The entry for the next group, or `None` for the first group of a lineage.
     pub(crate) fn next(&mut self) -> Option<&Ends> {
         while let [first, _, ..] = self.groups.make_contiguous()
             && first.start + WINDOW_BYTES < self.position
@@ -46,18 +46,18 @@ impl RecentEnds {
             gone.logs.clear();
             self.spare.push(gone.logs);
         }
-        self.said.covers_from = self.groups.front()?.seq;
-        let logs = &mut self.said.logs;
+        self.entry.covers_from = self.groups.front()?.seq;
+        let logs = &mut self.entry.logs;
         logs.clear();
         for (log, end) in self.groups.iter().flat_map(|past| &past.logs) {
-            // One busy log is in group after group: it is not worth sorting.
+            // A busy log appears in many consecutive groups. Merging them here shortens the sort.
             match logs.last_mut().filter(|newest| newest.0 == *log) {
                 Some(newest) => newest.1 = *end,
                 None => logs.push((*log, *end)),
             }
         }
         logs.sort_unstable();
-        // The later of two has the higher offset; the earlier one is kept, with it.
+        // `dedup_by` keeps the first entry of a log, so it receives the higher offset.
         logs.dedup_by(|later, kept| {
             let is_same = later.0 == kept.0;
             if is_same {
@@ -65,15 +65,23 @@ impl RecentEnds {
             }
             is_same
         });
-        Some(&self.said)
+        debug_assert!(
+            logs.is_sorted_by(|a, b| a.0 < b.0),
+            "the decoder requires rising log ids"
+        );
+        Some(&self.entry)
     }
 
-    /// A group of `len` bytes is on its way.
-    pub(crate) fn note(
+    /// Records a group of `len` bytes that was just issued.
+    pub(crate) fn note_group(
         &mut self,
         (seq, len): (u64, u32),
         ends: impl Iterator<Item = (LogId, Offset)>,
     ) {
+        debug_assert!(
+            self.groups.back().is_none_or(|past| past.seq + 1 == seq),
+            "an Ends entry covers consecutive groups"
+        );
         let mut logs = self.spare.pop().unwrap_or_default();
         logs.extend(ends);
         self.groups.push_back(Past {

@@ -1,4 +1,4 @@
-//! What a group says of the groups before it.
+//! Tests of the Ends entry.
 
 use super::*;
 
@@ -6,7 +6,7 @@ fn note(recent: &mut RecentEnds, seq: u64, blocks: u32, logs: &[(u64, u64)]) {
     let ends = logs
         .iter()
         .map(|(log, end)| (LogId(*log), Offset::new(*end)));
-    recent.note((seq, blocks * 4_096), ends);
+    recent.note_group((seq, blocks * 4_096), ends);
 }
 
 fn said(recent: &mut RecentEnds) -> (u64, Vec<(u64, u64)>) {

@@ -1,0 +1,178 @@
+//! The segment files of all logs of one core.
+//!
+//! Owns: writing segments, their life cycle, their descriptors and the derived files beside them.
+//! Never: serves a read, or appends to a segment of an earlier start (I2).
+//! Invariants: only the newest segment of a log can be unsealed.
+//! Source: docs/design/storage.md#layout, docs/design/storage.md#invariants.
+
+pub(crate) mod compaction;
+pub(crate) mod derived;
+mod descriptors;
+mod extents;
+mod files;
+mod flush;
+mod group;
+mod open_files;
+pub(crate) mod retention;
+mod wall;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use model::ids::TopicPartition;
+use model::limits::BLOCK_BYTES;
+use model::offset::Offset;
+use model::time::Now;
+use model::wire::Writer;
+
+use crate::config::StoreConfig;
+use crate::format::Uid;
+use crate::format::layout::segment_path;
+use crate::ids::{FileKey, LogId, SegmentAt, SegmentKey};
+use crate::log::SealedSegment;
+use crate::log::segment::{Segment, SegmentPhase};
+use crate::log::table::Logs;
+use derived::DerivedFiles;
+use open_files::OpenFiles;
+
+/// One block.
+const BLOCK: u64 = BLOCK_BYTES as u64;
+
+/// The writer of segments. `flush` writes groups, `files` creates and seals files, `extents` sizes them, and `descriptors`
+/// opens and closes them.
+#[derive(Debug)]
+pub(crate) struct Segments {
+    /// The smallest and the largest zeroed extent.
+    extent_bytes: (u64, u64),
+    next_key: u64,
+    open_files: OpenFiles,
+    /// The files being created or opened.
+    opening: BTreeMap<SegmentAt, Opening>,
+    /// The number of files being created.
+    creating: usize,
+    /// The logs that wait for their turn to create a file.
+    create_queue: VecDeque<LogId>,
+    /// Sealed segments of earlier starts that still have preallocated zeros after their end.
+    untrimmed: VecDeque<SegmentAt>,
+    derived: DerivedFiles,
+    header: Writer,
+}
+
+/// A segment file being created or opened. Its log may be deleted before that completes.
+#[derive(Clone, Copy, Debug)]
+struct Opening {
+    file: FileKey,
+    partition: TopicPartition,
+    base: Offset,
+    uid: Uid,
+}
+
+impl Opening {
+    fn path(&self) -> String {
+        segment_path(self.partition, self.base, &self.uid)
+    }
+}
+
+impl Segments {
+    pub(crate) fn new(config: &StoreConfig) -> Self {
+        assert!(
+            config.extent_bytes.0 <= config.extent_bytes.1,
+            "the smallest extent is not above the largest"
+        );
+        Self {
+            extent_bytes: config.extent_bytes,
+            next_key: 0,
+            open_files: OpenFiles::new(config.open_files_max),
+            opening: BTreeMap::new(),
+            creating: 0,
+            create_queue: VecDeque::new(),
+            untrimmed: VecDeque::new(),
+            derived: DerivedFiles::default(),
+            header: Writer::default(),
+        }
+    }
+
+    /// Gives a log the segments that recovery found, and those whose files are missing.
+    pub(crate) fn adopt_segments(
+        &mut self,
+        logs: &mut Logs,
+        now: Now,
+        id: LogId,
+        (found, missing): (&[SealedSegment], &[SealedSegment]),
+    ) {
+        assert!(
+            logs.live(id).segments.is_empty(),
+            "recovered segments come before new ones"
+        );
+        for sealed in found {
+            let segment = adopt_segment(now, self.new_key(), sealed);
+            let at = SegmentAt {
+                log: id,
+                segment: segment.key,
+            };
+            if segment.len > segment.end {
+                self.untrimmed.push_back(at);
+            }
+            logs.live_mut(id).segments.push_back(segment);
+            if sealed.index.is_some() {
+                self.derived.account_index(logs, at);
+            }
+        }
+        let missing = missing
+            .iter()
+            .map(|sealed| adopt_segment(now, self.new_key(), sealed));
+        logs.live_mut(id).missing.extend(missing);
+    }
+
+    /// The writer of indexes and producer snapshots.
+    pub(crate) fn derived(&mut self) -> &mut DerivedFiles {
+        &mut self.derived
+    }
+
+    fn new_key(&mut self) -> SegmentKey {
+        self.next_key += 1;
+        SegmentKey(self.next_key - 1)
+    }
+
+    /// The number of files being created, and of logs that wait for their turn.
+    #[cfg(test)]
+    pub(crate) fn creations(&self) -> (usize, usize) {
+        (self.creating, self.create_queue.len())
+    }
+
+    #[cfg(test)]
+    pub(crate) fn open_files(&mut self) -> &mut OpenFiles {
+        &mut self.open_files
+    }
+}
+
+fn adopt_segment(now: Now, key: SegmentKey, recovered: &SealedSegment) -> Segment {
+    let is_ordered: bool = recovered.base <= recovered.upto && recovered.upto <= Offset::MAX;
+    assert!(is_ordered, "a segment's offsets rise");
+    Segment {
+        key,
+        uid: recovered.uid,
+        base: recovered.base,
+        phase: SegmentPhase::Sealed,
+        file: None,
+        is_opening: false,
+        closed_until: None,
+        is_extending: false,
+        is_end_known: true,
+        len: recovered.zeroed_upto,
+        position: recovered.valid_end,
+        next_group: recovered.groups,
+        durable_groups: recovered.groups,
+        upto: recovered.upto,
+        clean_upto: recovered.clean_upto,
+        end: recovered.valid_end,
+        newest_group: recovered.valid_end,
+        longest_group: 0,
+        max_timestamp: recovered.max_timestamp,
+        index: recovered.index.clone(),
+        is_index_loading: false,
+        created: now.instant,
+        created_ms: recovered.created_ms,
+        chain: recovered.chain_after,
+        rate_from: (recovered.valid_end, now.instant),
+    }
+}
