@@ -5,11 +5,17 @@
 //! Invariants: findings are sorted by path and line, so two runs print the same.
 //! Source: docs/design/style.md#rules, ARCHITECTURE.md#layers.
 
+mod assertions;
+mod book;
+mod citations;
 mod console;
+mod cycles;
 mod layers;
+mod markdown;
 #[cfg(test)]
 mod tests;
 mod text;
+mod tokens;
 
 use std::fmt;
 use std::fs;
@@ -42,12 +48,32 @@ pub(crate) struct Source {
     pub(crate) text: String,
 }
 
+impl Source {
+    fn finding(&self, line: usize, what: &str) -> Finding {
+        Finding {
+            path: self.path.clone(),
+            line,
+            what: what.to_owned(),
+        }
+    }
+
+    /// The crate's folder and the module's path in it, unless this is a test or no Rust module.
+    fn product_module(&self) -> Option<(&str, &str)> {
+        let (folder, module) = self.path.strip_suffix(".rs")?.split_once("src/")?;
+        (!text::is_test(&self.path)).then_some((folder.trim_end_matches('/'), module))
+    }
+}
+
 /// Runs every check on the tree at `root`.
 pub(crate) fn check(root: &Path) -> io::Result<Vec<Finding>> {
     let sources = read_tree(root)?;
     let mut findings = Vec::new();
     layers::check(&sources, &mut findings);
     text::check(&sources, &mut findings);
+    cycles::check(&sources, &mut findings);
+    assertions::check(&sources, assertions::FLOORS, &mut findings);
+    citations::check(&sources, &|path| root.join(path).exists(), &mut findings);
+    book::check(&sources, &mut findings);
     console::check(root, &mut findings)?;
     findings.sort();
     Ok(findings)

@@ -12,22 +12,26 @@ fn source(path: &str, text: &str) -> Source {
 const HEADER: &str =
     "//! A.\n//!\n//! Owns: a.\n//! Never: b.\n//! Invariants: c.\n//! Source: d.\n";
 
-fn text_findings(path: &str, body: &str) -> Vec<String> {
+/// The findings of one check on a tree of (path, text).
+pub(super) fn findings_of(
+    check: impl Fn(&[Source], &mut Vec<Finding>),
+    files: &[(&str, &str)],
+) -> Vec<String> {
+    let sources: Vec<Source> = files
+        .iter()
+        .map(|(path, text)| source(path, text))
+        .collect();
     let mut findings = Vec::new();
-    text::check(&[source(path, &format!("{HEADER}{body}"))], &mut findings);
-    findings
-        .into_iter()
-        .map(|finding: Finding| finding.what)
-        .collect()
+    check(&sources, &mut findings);
+    findings.into_iter().map(|finding| finding.what).collect()
+}
+
+fn text_findings(path: &str, body: &str) -> Vec<String> {
+    findings_of(text::check, &[(path, &format!("{HEADER}{body}"))])
 }
 
 fn layer_findings(path: &str, body: &str) -> Vec<String> {
-    let mut findings = Vec::new();
-    layers::check(&[source(path, body)], &mut findings);
-    findings
-        .into_iter()
-        .map(|finding: Finding| finding.what)
-        .collect()
+    findings_of(layers::check, &[(path, body)])
 }
 
 #[test]

@@ -51,22 +51,17 @@ fn check_path(source: &Source, findings: &mut Vec<Finding>) {
     let stem = source.path.rsplit('/').next().unwrap_or_default();
     let stem = stem.split('.').next().unwrap_or_default();
     if SINKS.contains(&stem) {
-        findings.push(at(
-            source,
+        findings.push(source.finding(
             0,
             &format!("`{stem}` says nothing; name what it holds (rule 6)"),
         ));
     }
     if stem == "mod" && source.path.ends_with(".rs") {
-        findings.push(at(
-            source,
-            0,
-            "use foo.rs beside foo/, never mod.rs (rule 4)",
-        ));
+        findings.push(source.finding(0, "use foo.rs beside foo/, never mod.rs (rule 4)"));
     }
 }
 
-fn is_test(path: &str) -> bool {
+pub(super) fn is_test(path: &str) -> bool {
     path.ends_with("/tests.rs") || path.contains("/tests/") || path.starts_with("tests/")
 }
 
@@ -74,11 +69,10 @@ fn check_shape(source: &Source, findings: &mut Vec<Finding>) {
     let lines = source.text.lines().count();
     if lines > FILE_LINES_MAX && !is_test(&source.path) {
         let what = format!("{lines} lines, at most {FILE_LINES_MAX}: split by concern (rule 1)");
-        findings.push(at(source, 0, &what));
+        findings.push(source.finding(0, &what));
     }
     if !source.text.starts_with("//!") && !source.text.starts_with("#![") {
-        findings.push(at(
-            source,
+        findings.push(source.finding(
             1,
             "a file opens with `//!`: what it owns, never does (rule 5)",
         ));
@@ -86,7 +80,7 @@ fn check_shape(source: &Source, findings: &mut Vec<Finding>) {
     if needs_full_header(&source.path) {
         for heading in ["//! Owns:", "//! Never:", "//! Invariants:", "//! Source:"] {
             if !source.text.contains(heading) {
-                findings.push(at(source, 1, &format!("header lacks `{heading}` (rule 5)")));
+                findings.push(source.finding(1, &format!("header lacks `{heading}` (rule 5)")));
             }
         }
     }
@@ -102,7 +96,7 @@ fn check_lines(source: &Source, findings: &mut Vec<Finding>) {
     }
     for (index, line) in source.text.lines().enumerate() {
         for what in broken_rules(&source.path, line.trim_start()) {
-            findings.push(at(source, index + 1, &what));
+            findings.push(source.finding(index + 1, &what));
         }
     }
 }
@@ -166,8 +160,7 @@ fn count_unsafe(source: &Source, findings: &mut Vec<Finding>) -> usize {
                 .iter()
                 .any(|place| source.path.starts_with(place))
             {
-                findings.push(at(
-                    source,
+                findings.push(source.finding(
                     index + 1,
                     "unsafe only in shards ring, buffer, net (rule 25)",
                 ));
@@ -179,12 +172,4 @@ fn count_unsafe(source: &Source, findings: &mut Vec<Finding>) -> usize {
 
 fn uses_unsafe(line: &str) -> bool {
     !line.starts_with("//") && (line.contains("unsafe {") || line.starts_with("unsafe impl"))
-}
-
-fn at(source: &Source, line: usize, what: &str) -> Finding {
-    Finding {
-        path: source.path.clone(),
-        line,
-        what: what.to_owned(),
-    }
 }
