@@ -63,8 +63,10 @@ class Block:
 
 
 def pages():
-    """The text of every page, by its path below docs/."""
-    return {str(path.relative_to(DOCS)): path.read_text() for path in sorted(DOCS.rglob("*.md"))}
+    """The text of every page, by its path from docs/."""
+    outside = re.findall(r"\((\.\./.*\.md)\)", (DOCS / "SUMMARY.md").read_text())
+    names = sorted(str(path.relative_to(DOCS)) for path in DOCS.rglob("*.md")) + outside
+    return {name: (DOCS / name).read_text() for name in names}
 
 
 def blocks(page):
