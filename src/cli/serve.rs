@@ -10,6 +10,8 @@ mod encryption;
 mod http;
 mod listeners;
 mod logins;
+#[cfg(test)]
+mod tests;
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};

@@ -2,17 +2,21 @@
 
 import os
 import subprocess
+import tempfile
 from pathlib import Path
 
 from broker import ROOT, binary
 
 TOOLS = ROOT / "target/deploy-tools"
 CHART = ROOT / "deploy/helm/rapidmq"
+# The binary of a release has a longer name than the documents use.
+PROGRAM = tempfile.TemporaryDirectory()
+Path(PROGRAM.name, "rapidmq").symlink_to(Path(binary()).resolve())
 
 
 def environment(home):
     """No variable of the caller passes, so no test can reach the caller's cluster or cloud."""
-    folders = [TOOLS / "bin", TOOLS / "python/bin", Path(binary()).parent, os.environ["PATH"]]
+    folders = [TOOLS / "bin", TOOLS / "python/bin", PROGRAM.name, os.environ["PATH"]]
     return {"HOME": str(home), "PATH": ":".join(map(str, folders))}
 
 

@@ -19,7 +19,7 @@ RUNTIME_DEFAULT = {"defaultAction": "SCMP_ACT_ALLOW",
 
 
 def bind(source, destination, mode="ro"):
-    return {"type": "bind", "source": str(source), "destination": destination, "options": ["bind", mode]}
+    return {"type": "bind", "source": os.path.abspath(source), "destination": destination, "options": ["bind", mode]}
 
 
 class Pod:

@@ -1,6 +1,5 @@
 """cloud-init and the wizard on a Debian with systemd and the real package."""
 
-import contextlib
 import hashlib
 import os
 import shlex
@@ -44,13 +43,9 @@ def disk(tmp_path):
     (tmp_path / "disk").unlink()
 
 
-@contextlib.contextmanager
 def new_machine(home, deb):
     (home / "machine").mkdir()
-    with Machine(home / "machine", release=deb.parent, debs=TOOLS / "debs") as machine:
-        # Unpacking is enough, and much faster than installing.
-        machine.sh("for deb in /mnt/debs/*.deb; do dpkg --fsys-tarfile $deb | tar -x --skip-old-files --keep-directory-symlink -C /; done")
-        yield machine
+    return Machine(home / "machine", release=deb.parent, image=TOOLS / "cloud-image")
 
 
 def attach(machine, disk, path):
@@ -59,6 +54,7 @@ def attach(machine, disk, path):
 
 
 def cloud_init(machine, user_data, **options):
+    machine.sh("tar -cC /mnt/image . | tar -xC / --skip-old-files --keep-directory-symlink")
     machine.sh("cat > /etc/cloud/cloud.cfg", input=yaml.safe_dump(SETTINGS))
     machine.sh(f"mkdir -p {SEED}; echo 'instance-id: test' > {SEED}/meta-data; cat > {SEED}/user-data", input=user_data)
     machine.sh(f"cloud-init schema --config-file {SEED}/user-data; cloud-init init; cloud-init modules --mode config")
