@@ -8,7 +8,7 @@ import tempfile
 import uuid
 from pathlib import Path
 
-from broker import binary, wait_until
+from broker import ROOT, binary, wait_until
 
 POD_IP = "10.244.0.7"
 # The settings of deploy/container/Containerfile that a pod inherits.
@@ -16,6 +16,12 @@ IMAGE_ENVIRONMENT = ["PATH=/usr/bin", "HOME=/var/lib/rapidmq", "RAPIDMQ_CONTAINE
 # The part of a runtime's default profile that matters to the broker.
 RUNTIME_DEFAULT = {"defaultAction": "SCMP_ACT_ALLOW",
                    "syscalls": [{"names": ["io_uring_setup", "io_uring_enter", "io_uring_register"], "action": "SCMP_ACT_ERRNO"}]}
+
+
+def seccomp(profile):
+    if profile["type"] == "RuntimeDefault":
+        return RUNTIME_DEFAULT
+    return json.loads((ROOT / "deploy/container" / profile["localhostProfile"]).read_text())
 
 
 def bind(source, destination, mode="ro"):
@@ -62,7 +68,7 @@ class Pod:
                                {"type": "network", "path": f"/proc/{self.cluster.network.holder.pid}/ns/net"}],
                 "resources": {"memory": {"limit": int(limits["memory"].removesuffix("Gi")) << 30},
                               "cpu": {"quota": int(limits["cpu"]) * 100_000, "period": 100_000}},
-                "seccomp": RUNTIME_DEFAULT if security["seccompProfile"]["type"] == "RuntimeDefault" else None,
+                "seccomp": seccomp(security["seccompProfile"]),
             },
         }
 

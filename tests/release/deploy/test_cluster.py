@@ -105,10 +105,12 @@ def test_the_documented_manifests_work_without_helm(cluster):
     assert cluster.sh(f"{KCAT} {AS_ADMIN} {READ}") == "plain\n"
 
 
-def test_the_modes_insecure_and_certificate_serve_clients(cluster):
+def test_the_modes_insecure_and_certificate_serve_clients_on_io_uring(cluster):
     define_monitoring_kinds(cluster)
-    cluster.sh(f"{UPGRADE} --set security.mode=insecure --set-string 'listenHost=[::]'")
+    profile = "--set=podSecurityContext.seccompProfile.{type=Localhost,localhostProfile=seccomp.json}"
+    cluster.sh(f"{UPGRADE} {profile} --set security.mode=insecure --set-string 'listenHost=[::]'")
     pod = cluster.roll_out()
+    assert pod.said("serving")["driver"] == "io-uring"
     cluster.sh(f"""echo open | {KCAT} -P -t hello
         rapidmq certs dev --host rapidmq.rapidmq.svc --host {pod.host}
         for name in broker client; do
