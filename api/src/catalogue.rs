@@ -10,6 +10,7 @@ use model::ids::{PartitionId, ShardId};
 
 use crate::access::{Operation, Policy, Principal, Resource};
 use crate::metadata::{BrokerEndpoint, TopicKey, TopicView};
+use crate::mirror::MirroredTopic;
 
 /// The cluster's topics and brokers at one moment. `broker::metadata::Image` implements it.
 pub trait Catalogue: Send + Sync {
@@ -18,6 +19,9 @@ pub trait Catalogue: Send + Sync {
 
     /// One topic.
     fn topic(&self, key: &TopicKey) -> Option<TopicView>;
+
+    /// The topics that this mirror fills.
+    fn mirrored(&self, mirror: &str) -> Vec<MirroredTopic>;
 
     /// Which of a broker's `shards` data cores has the partition; `None` if there is no such topic. A hint: any core
     /// passes a command on.

@@ -1,7 +1,7 @@
 //! Cluster-wide commands and replies.
 //!
 //! Owns: [`ClusterCommand`] and [`ClusterReply`], and the view of the metadata quorum.
-//! Never: names a topic; `topic` does.
+//! Never: describes a topic; `topic` does.
 //! Invariants: the quorum view was current on the control core when it answered.
 //! Source: docs/design/kafka.md#administration, docs/design/kafka.md#newer-protocols; KIP-595, KIP-714.
 
@@ -11,6 +11,7 @@ use model::ids::BrokerId;
 
 use crate::error::MetadataError;
 use crate::metadata::BrokerEndpoint;
+use crate::mirror::MirrorChange;
 
 /// Cluster commands.
 #[derive(Debug)]
@@ -19,6 +20,8 @@ pub enum ClusterCommand {
     Quorum,
     /// Which of its metrics a client is to send.  Reply: [`ClusterReply::Telemetry`].
     Telemetry(TelemetryClient),
+    /// Change which topics another cluster fills.  Reply: [`ClusterReply::Mirrored`].
+    Mirror(MirrorChange),
 }
 
 /// Replies to cluster commands.
@@ -28,6 +31,8 @@ pub enum ClusterReply {
     Quorum(Result<(QuorumView, Vec<BrokerEndpoint>), MetadataError>),
     /// To `Telemetry`.
     Telemetry(Result<TelemetryPlan, MetadataError>),
+    /// To `Mirror`.
+    Mirrored(Result<(), MetadataError>),
 }
 
 /// The client attributes that telemetry subscriptions match.
@@ -87,6 +92,7 @@ impl ClusterCommand {
         match self {
             Self::Quorum => ClusterReply::Quorum(Err(error)),
             Self::Telemetry(_) => ClusterReply::Telemetry(Err(error)),
+Self::Mirror(_) => ClusterReply::Mirrored(Err(error)),
         }
     }
 }

@@ -152,6 +152,9 @@ pub enum AppendError {
         "the creator of this topic has reached the quota max_stored_bytes: delete records or raise the quota"
     )]
     StoredBytes,
+    /// Only the mirror writes to this topic.
+    #[error("the topic is a mirror of another cluster: write there, or promote the mirror")]
+    Mirrored,
     /// The disk refuses new data until space is freed (docs/design/storage.md#disk-failures).
     #[error("the disk is nearly full: nothing is taken until space is freed")]
     DiskFull,

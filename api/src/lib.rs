@@ -21,6 +21,7 @@ pub mod error;
 pub mod group;
 pub mod login;
 pub mod metadata;
+pub mod mirror;
 pub mod operator;
 pub mod partition;
 pub mod problem;

@@ -17,6 +17,7 @@ use smallvec::SmallVec;
 
 use crate::error::{AppendError, DeleteRecordsError, PartitionError, ReadError};
 use crate::metadata::TopicKey;
+use crate::mirror::Place;
 use crate::transaction::{Identity, Membership};
 use crate::{Route, Ticket};
 
@@ -51,6 +52,8 @@ pub enum PartitionCommand {
     DeleteRecords(DeleteRecords),
     /// End a transaction.  Reply: [`PartitionReply::TransactionEnded`].
     EndTransaction(EndTransaction),
+    /// Append the batches of a mirror.  Reply: [`PartitionReply::Appended`].
+    Place(Place),
 }
 
 /// Replies to partition commands.
@@ -87,6 +90,7 @@ impl PartitionCommand {
             Self::EpochEnd(query) => (&query.topic, query.partition),
             Self::DeleteRecords(deletion) => (&deletion.topic, deletion.partition),
             Self::EndTransaction(end) => (&end.topic, end.partition),
+Self::Place(place) => (&place.topic, place.partition),
         };
         Route::Partition(topic, partition)
     }
@@ -95,7 +99,7 @@ impl PartitionCommand {
     #[must_use]
     pub fn refused(self, error: PartitionError) -> Option<PartitionReply> {
         Some(match self {
-            Self::Append(_) => PartitionReply::Appended(Err(error.into())),
+            Self::Append(_) | Self::Place(_) => PartitionReply::Appended(Err(error.into())),
             Self::Fetch(_) => PartitionReply::Fetched(Err(error.into())),
             Self::CancelFetch { .. } => return None,
             Self::ListOffset(_) => PartitionReply::Offset(Err(error.into())),

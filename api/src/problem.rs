@@ -142,6 +142,10 @@ problems! {
     KEEPS_RECORDS = "RMQ-3007" 409 "the topic keeps its records",
         "its cleanup.policy is compact: the newest record of each key stays",
         "write a record without a value for each key to delete, or add delete to cleanup.policy";
+    /// A mirror fills the topic.
+    MIRRORED = "RMQ-3008" 409 "the topic is a mirror",
+        "it copies another cluster, and a record written here would shift its offsets",
+        "write to the source, or switch over with `rapidmq mirror promote NAME`";
     /// The coordinator is loading its log.
     GROUP_LOADING = "RMQ-4001" 503 "groups are being read",
         "the broker started a moment ago",
@@ -246,6 +250,26 @@ problems! {
     BENCHMARK_SECURED = "RMQ-7011" 409 "a secured broker cannot measure itself",
         "the load generator is a Kafka client and needs credentials of its own",
         "run `rapidmq bench scale --report report.html` with --authority, --as and --password-file";
+    /// The name of a mirror is not known.
+    NO_SUCH_MIRROR = "RMQ-7020" 404 "there is no such mirror",
+        "it was never created, or it was deleted",
+        "`rapidmq mirror list` shows the mirrors";
+    /// The name of a mirror is taken.
+    MIRROR_EXISTS = "RMQ-7021" 409 "the mirror exists",
+        "names are unique",
+        "choose another name, or delete the mirror first; its topics stay";
+    /// The other cluster failed.
+    MIRROR_SOURCE = "RMQ-7022" 424 "the source of the mirror cannot be read",
+        "the broker could not reach the source, or the source refused or lacks what the mirror needs",
+        "check --from, --topics and the --from-* credentials; docs/migration.md lists the rights at the source";
+    /// A promotion would lose data.
+    MIRROR_NOT_READY = "RMQ-7023" 409 "the mirror is not ready for the switch",
+        "records or positions could be lost",
+        "`rapidmq mirror status NAME` shows what is left; use --force only if the source is gone for good";
+    /// A mirror needs a decision.
+    MIRROR_STOPPED = "RMQ-7024" 409 "the mirror cannot continue",
+        "the logs here do not continue those of the source",
+        "the detail names the remedy; docs/migration.md explains each case";
     /// The broker does not hold the cut of this backup any more.
     NO_SUCH_BACKUP = "RMQ-7030" 404 "no such backup is running",
         "it has ended, it read nothing for two minutes, newer backups displaced it, or the broker restarted",

@@ -13,6 +13,7 @@ pub mod configs;
 mod decoys;
 pub mod image;
 mod internal;
+mod mirrors;
 pub mod names;
 mod owners;
 pub mod placement;
@@ -40,6 +41,7 @@ pub use apply::StateMachine;
 pub use configs::describe::describe_configs;
 pub use image::{BrokerState, Image};
 pub use internal::{audit_topic, offsets_topic, transactions_topic};
+pub use mirrors::plan_mirror;
 pub use names::{TRANSACTIONS_TOPIC, is_internal};
 pub use plan::{
     describe_created, plan_alter, plan_create, plan_create_all, plan_create_partitions, plan_delete,
@@ -136,6 +138,12 @@ pub enum MetadataCommand {
     RevokeToken(String),
     /// Change users' credentials.
     AlterUsers(Vec<UserChange>),
+    /// Create a mirrored topic. The random number chooses this cluster's range of producer ids, if it has none yet.
+    AdoptTopic(Box<TopicSpec>, u32),
+    /// Raise the leader epochs of a mirrored topic to at least this one.
+    RaiseEpoch(TopicId, LeaderEpoch),
+    /// Open mirrored topics for writers.
+    ReleaseTopics(Vec<TopicId>),
 }
 
 /// The result of a command; lists are in the command's order.

@@ -35,6 +35,8 @@ pub struct Partition {
     pub is_delete_policy: bool,
     /// Whether clients may not write to it.
     pub is_internal: bool,
+    /// Whether only a mirror writes to it.
+    pub is_mirrored: bool,
     /// Present generation of leadership.
     pub leader_epoch: LeaderEpoch,
     /// The high watermark.

@@ -15,6 +15,7 @@ mod groups;
 mod guard;
 mod login;
 mod lookup;
+mod mirror;
 mod notary;
 mod producer_ids;
 mod proposals;
@@ -316,6 +317,7 @@ impl Shard {
             Command::Partition(command) => self.handle_partition_command(now, origin, command),
             Command::Topic(command) => self.handle_topic_command(now, origin, command),
             Command::Cluster(ClusterCommand::Quorum) => self.ask_quorum(now, origin),
+Command::Cluster(ClusterCommand::Mirror(change)) => self.change_mirror(now, origin, change),
             Command::Cluster(ClusterCommand::Telemetry(client)) => {
                 let plan = telemetry::plan(&self.image, &client, self.prng.bytes16());
                 self.reply(origin, ClusterReply::Telemetry(Ok(plan)));
@@ -364,6 +366,7 @@ impl Shard {
                 self.delete_records(now, origin, &deletion);
             }
             PartitionCommand::EndTransaction(end) => self.end_transaction(now, origin, &end),
+PartitionCommand::Place(place) => self.place_run(now, origin, place),
         }
     }
 

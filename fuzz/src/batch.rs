@@ -25,7 +25,21 @@ pub fn run(data: &[u8]) {
     }
 }
 
+/// A data core asserts that the runs of a mirror are dense.
+fn mirror(data: &[u8]) {
+    let mut end = Offset::ZERO;
+    for run in api::mirror::plan(end, data).unwrap_or_default() {
+        assert_eq!(run.at(), end);
+        for (info, batch) in run.into_batches() {
+            assert_eq!(BatchInfo::parse(&batch), Ok(info));
+            assert_eq!(info.base_offset, end);
+            end = info.end_offset();
+        }
+    }
+}
+
 fn read(data: &[u8]) {
+    mirror(data);
     let mut taken = 0;
     for item in Batches::new(data) {
         let Ok((info, batch)) = item else { break };

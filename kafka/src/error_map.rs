@@ -237,7 +237,7 @@ pub(crate) fn append(error: &AppendError) -> Code {
         // Retriable in every producer, without a new lookup of the leader.
         AppendError::Transaction(error) => not_in_transaction(*error, Code::NotEnoughReplicas),
         AppendError::InternalTopic => Code::InvalidTopicException,
-        AppendError::StoredBytes => Code::PolicyViolation,
+        AppendError::StoredBytes | AppendError::Mirrored => Code::PolicyViolation,
         AppendError::TimedOut => Code::RequestTimedOut,
         // Retriable: space may be freed, and another broker may lead by then.
         AppendError::DiskFull => Code::KafkaStorageError,

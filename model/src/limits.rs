@@ -244,3 +244,29 @@ const _: () = assert!(BATCH_BYTES_DEFAULT <= BATCH_BYTES_MAX);
 const _: () = assert!(JOURNAL_APPEND_BYTES_MAX < TAIL_FLUSH_BYTES);
 const _: () = assert!(TAIL_FLUSH_BYTES.is_multiple_of(BLOCK_BYTES));
 const _: () = assert!(BATCH_BYTES_MAX as usize <= DECOMPRESSED_BYTES_MAX);
+
+/// Mirrors of other clusters (ADR-0031).
+pub mod mirror {
+    use std::time::Duration;
+
+    /// Mirrors of one broker. Each has a process of its own.
+    pub const MIRRORS_MAX: usize = 16;
+    /// Batches that one command places. The other partitions of the core wait meanwhile.
+    pub const RUN_BATCHES_MAX: usize = 1_024;
+    /// Offsets that one step may skip. The empty batches that cover them take 2 MB.
+    pub const GAP_OFFSETS_MAX: u64 = 1 << 45;
+    /// Partitions of one mirror with an unanswered command. The rest of a core's queue stays with HTTP clients.
+    pub const PLACES_MAX: usize = 32;
+    /// Bytes of one fetch from the source. A larger first batch comes whole.
+    pub const FETCH_BYTES_MAX: usize = 16 << 20;
+    /// Bytes of one partition in such a fetch.
+    pub const PARTITION_BYTES_MAX: u32 = 4 << 20;
+    /// Bytes of one message from the reader process: a full fetch plus the largest batch.
+    pub const MESSAGE_BYTES_MAX: usize = 128 << 20;
+    /// Time for the source to accept a connection, and for each of its answers.
+    pub const SOURCE_TIME_MAX: Duration = Duration::from_secs(30);
+    /// Time for the reader process to answer. One answer may take many requests to the source.
+    pub const READER_TIME_MAX: Duration = Duration::from_secs(300);
+    /// Keys of one partition that a verification remembers for each side, about 50 bytes each.
+    pub const UNMATCHED_KEYS_MAX: usize = 2_000_000;
+}

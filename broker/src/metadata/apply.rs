@@ -19,7 +19,7 @@ use super::configs::change;
 use super::image::{BrokerState, ConfigMap, NOTHING};
 use super::{
     Change, Image, MetadataCommand, MetadataResult, PartitionState, QuotaSetting, TopicSpec,
-    TopicState, names,
+    TopicState, mirrors, names,
 };
 
 /// Partitions of all topics together; bounds the image (about 200 bytes each) and its snapshot.
@@ -115,6 +115,12 @@ impl Step {
                 self.image.tokens.remove(id);
                 MetadataResult::Each(vec![Ok(())])
             }
+            MetadataCommand::AdoptTopic(spec, drawn) => {
+                self.image.leave_first_producer_range(*drawn);
+                MetadataResult::Each(vec![self.create(spec)])
+            }
+            MetadataCommand::RaiseEpoch(id, epoch) => self.change_mirrored(&[*id], |topic| topic.raise_epoch(*epoch)),
+            MetadataCommand::ReleaseTopics(ids) => self.change_mirrored(ids, TopicState::release),
             MetadataCommand::AlterUsers(changes) => {
                 self.changes.push(Change::UsersChanged);
                 self.each(changes, |step, change| step.image.alter_user(change))
@@ -221,6 +227,19 @@ impl Step {
         self.create(spec)?;
         self.image.owners.add(owner, spec.id, spec.assignment.len());
         Ok(())
+    }
+
+    /// Skips topics that are not mirrored, so a command may be repeated after a lost answer.
+    fn change_mirrored(&mut self, ids: &[TopicId], change: impl Fn(&mut TopicState)) -> MetadataResult {
+        for id in ids {
+            if let Some(topic) = self.image.topic(*id).filter(|topic| topic.mirror().is_some()) {
+                let mut topic = TopicState::clone(topic);
+                change(&mut topic);
+                self.changes.push(Change::EpochsChanged(*id));
+                self.image.put_topic(topic);
+            }
+        }
+        MetadataResult::Each(vec![Ok(())])
     }
 
     fn keep_audit_head(&mut self, broker: BrokerId, head: &str) -> MetadataResult {
@@ -342,7 +361,11 @@ impl Step {
             .topic_by_name(name)
             .ok_or(MetadataError::UnknownTopic)?;
         let base = |key: &str| change::list_base(&self.image, key);
-        let configs = change::changed(&topic.configs, wanted, base)?;
+        let mut configs = change::changed(&topic.configs, wanted, base)?;
+        // Replacing all configs must not open a mirrored topic for writers.
+        if let Some(mark) = topic.configs.get(mirrors::MARK) {
+            configs.insert(mirrors::MARK.to_owned(), mark.clone());
+        }
         if configs == topic.configs {
             return Ok(());
         }

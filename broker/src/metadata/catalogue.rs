@@ -10,6 +10,7 @@ use std::ops::Bound;
 use api::Catalogue;
 use api::access::{Operation, Policy, Principal, Resource};
 use api::metadata::{BrokerEndpoint, TopicKey, TopicView};
+use api::mirror::MirroredTopic;
 use bytes::Bytes;
 use model::ids::{PartitionId, ShardId};
 
@@ -29,6 +30,14 @@ impl Catalogue for Image {
 
     fn topic(&self, key: &TopicKey) -> Option<TopicView> {
         self.resolve(key).map(|topic| topic_view(topic))
+    }
+
+    fn mirrored(&self, mirror: &str) -> Vec<MirroredTopic> {
+        let topics = self.topics().filter_map(|topic| {
+            let (_, source) = topic.mirror().filter(|(name, _)| *name == mirror)?;
+            Some(MirroredTopic { view: topic_view(topic), source })
+        });
+        topics.collect()
     }
 
     fn owner(&self, topic: &TopicKey, partition: PartitionId, shards: u16) -> Option<ShardId> {

@@ -383,7 +383,7 @@ fn unknown(key: &TopicKey) -> MetadataError {
 }
 
 /// An id that no topic has or had.
-fn fresh_id(image: &Image, prng: &mut Prng) -> TopicId {
+pub(super) fn fresh_id(image: &Image, prng: &mut Prng) -> TopicId {
     loop {
         let id = TopicId::from_bytes(prng.bytes16());
         if !id.is_none() && image.topic(id).is_none() && !image.is_deleted(id) {

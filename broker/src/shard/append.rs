@@ -153,6 +153,7 @@ impl Shard {
         if partition.is_internal {
             return Err(AppendError::InternalTopic);
         }
+if partition.is_mirrored { return Err(AppendError::Mirrored); }
         if candidate.info.is_log_append_time {
             // The topic, not the producer, decides the timestamp type.
             clear_log_append_time(&mut candidate.batch);

@@ -43,8 +43,10 @@ pub(super) struct ProducerIds {
 }
 
 impl ProducerIds {
-    fn take(&mut self) -> Option<ProducerId> {
-        if self.present.is_empty() {
+    /// Blocks below `floor` were reserved before the first mirror, and are dropped.
+    fn take(&mut self, floor: u64) -> Option<ProducerId> {
+        while self.present.is_empty() || self.present.start < floor {
+            self.present = Range::default();
             self.present = self.next.take()?;
         }
         self.present.next().map(ProducerId::new)
@@ -61,7 +63,7 @@ impl Shard {
     /// A fresh id.
     pub(super) fn want_producer_id(&mut self, now: Now, wanted: Wanted) {
         let origin = wanted.0;
-        if let Some(id) = self.producer_ids.take() {
+        if let Some(id) = self.producer_ids.take(self.image.producer_id_floor()) {
             debug_assert!(
                 self.producer_ids.waiters.is_empty(),
                 "clients wait only while no id is left"
@@ -126,7 +128,7 @@ impl Shard {
             self.producer_ids.next = Some(block);
         }
         while !self.producer_ids.waiters.is_empty() {
-            let Some(id) = self.producer_ids.take() else {
+            let Some(id) = self.producer_ids.take(self.image.producer_id_floor()) else {
                 break;
             };
             let Some((wanted, timer)) = self.producer_ids.waiters.pop_front() else {

@@ -53,6 +53,7 @@ pub(super) enum Pending {
     AuditHead,
     Quotas(Origin, Vec<Planned<()>>),
     Users(Origin, Vec<Planned<()>>),
+    Mirror(Origin),
     /// A client looks for the coordinator of a transaction.
     TransactionsTopic(Origin),
     /// With the answer that is given once the change is committed.
@@ -156,6 +157,7 @@ impl Shard {
             Pending::AutoCreate(..) | Pending::TransactionsTopic(_) | Pending::ProducerIds => 0,
             Pending::Quorum(_)
             | Pending::Token(..)
+| Pending::Mirror(_)
             | Pending::AclsDeleted(..)
             | Pending::AuditHead => 1,
             Pending::Create(_, topics) => topics.len(),
@@ -221,6 +223,7 @@ impl Shard {
                 self.reply(origin, AclReply::Deleted(each.collect()));
             }
             Pending::AuditHead => {}
+Pending::Mirror(origin) => self.reply(origin, ClusterReply::Mirrored(outcome())),
             Pending::Quorum(origin) => {
                 let error = outcome().err().unwrap_or(MetadataError::TimedOut);
                 self.reply(origin, ClusterReply::Quorum(Err(error)));

@@ -33,6 +33,7 @@ use crate::partition::{AppendRules, AppendTarget, Depth, Partition, TimeRule, Wa
 struct Policies {
     rules: AppendRules,
     is_delete_policy: bool,
+    is_mirrored: bool,
     log: LogConfig,
 }
 
@@ -148,6 +149,7 @@ impl Shard {
             if let Some(partition) = self.directory.get_mut(log) {
                 partition.rules = policies.rules;
                 partition.is_delete_policy = policies.is_delete_policy;
+partition.is_mirrored = policies.is_mirrored;
             }
             self.store.configure(log, policies.log.clone());
             return log;
@@ -169,6 +171,7 @@ impl Shard {
             rules: policies.rules,
             is_delete_policy: policies.is_delete_policy,
             is_internal,
+is_mirrored: policies.is_mirrored,
             leader_epoch,
             watermark,
             waiters: Waiters::default(),
@@ -186,7 +189,8 @@ impl Shard {
         };
         if partition.leader_epoch < epoch {
             partition.leader_epoch = epoch;
-            self.store.start_epoch(now, log, epoch);
+            // A mirrored log takes its epochs from the batches that are placed.
+            if !partition.is_mirrored { self.store.start_epoch(now, log, epoch); }
             self.wake_all_readers(log);
         }
     }
@@ -234,8 +238,15 @@ impl Shard {
             log.retention_ms = broker.audit.retention_ms;
             log.compaction = None;
         }
+        let is_mirrored = topic.mirror().is_some();
+        if is_mirrored {
+            // The source's log start applies also to a compacted topic. A promotion counts on durable records.
+            is_delete_policy = true;
+            log.durability = Durability::Disk;
+        }
         Policies {
             rules,
+            is_mirrored,
             is_delete_policy,
             log,
         }

@@ -36,6 +36,8 @@ mod lookup;
 #[cfg(test)]
 mod metadata;
 #[cfg(test)]
+mod mirror;
+#[cfg(test)]
 mod poll;
 #[cfg(test)]
 mod producers;

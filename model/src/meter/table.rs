@@ -171,6 +171,10 @@ crate::meters! {
         lines_lost: Counter = "rapidmq_log_lines_dropped_total" Count [],
         /// HTTP requests answered.
         http_requests: Counter = "rapidmq_http_requests_total" Count [],
+        /// Offsets at the sources of all mirrors that are not copied yet.
+        mirror_lag: Gauge = "rapidmq_mirror_lag_records" Count [],
+        /// Problems of all mirrors, such as an unreachable source or a gap.
+        mirror_problems: Gauge = "rapidmq_mirror_problems" Count [],
     }
 }
 

@@ -7,7 +7,8 @@
 
 use api::metadata::{ConfigChange, ConfigOp, ConfigResource};
 use bytes::Bytes;
-use model::ids::BrokerId;
+use model::ids::{BrokerId, TopicId};
+use model::offset::LeaderEpoch;
 use model::wire::{DecodeError, Reader, RecordKind, Writer};
 
 use super::super::configs::check::VALUE_BYTES_MAX;
@@ -76,6 +77,9 @@ const ALTER_QUOTAS: RecordKind = RecordKind {
     kind: 16,
     version: 1,
 };
+const ADOPT_TOPIC: RecordKind = RecordKind { kind: 56, version: 1 };
+const RAISE_EPOCH: RecordKind = RecordKind { kind: 57, version: 1 };
+const RELEASE_TOPICS: RecordKind = RecordKind { kind: 58, version: 1 };
 
 /// Encodes a command.
 ///
@@ -131,6 +135,9 @@ pub fn decode_command(bytes: &[u8]) -> Result<Option<MetadataCommand>, DecodeErr
         CREATE_TOKEN => MetadataCommand::CreateToken(Box::new(take_token(body)?)),
         REVOKE_TOKEN => MetadataCommand::RevokeToken(take_name(body)?),
         ALTER_USERS => MetadataCommand::AlterUsers(take_list(body, 7, take_user_change)?),
+        ADOPT_TOPIC => MetadataCommand::AdoptTopic(Box::new(take_spec(body)?), body.u32()?),
+        RAISE_EPOCH => MetadataCommand::RaiseEpoch(take_topic_id(body)?, take_epoch(body)?),
+        RELEASE_TOPICS => MetadataCommand::ReleaseTopics(take_list(body, 16, take_topic_id)?),
         RecordKind { .. } => return record.skip().map(|()| None),
     };
     body.end()?;
@@ -196,10 +203,34 @@ fn put_command(out: &mut Writer, command: &MetadataCommand) {
         MetadataCommand::RevokeToken(id) => out.record(REVOKE_TOKEN, |out| {
             out.text(id);
         }),
+        MetadataCommand::AdoptTopic(spec, drawn) => put_adopt(out, spec, *drawn),
+        MetadataCommand::RaiseEpoch(id, epoch) => put_raise(out, id, *epoch),
+        MetadataCommand::ReleaseTopics(ids) => {
+            out.record(RELEASE_TOPICS, |out| put_list(out, ids, put_topic_id));
+        }
         MetadataCommand::AlterUsers(changes) => {
             out.record(ALTER_USERS, |out| put_list(out, changes, put_user_change));
         }
     }
+}
+
+fn put_adopt(out: &mut Writer, spec: &TopicSpec, drawn: u32) {
+    out.record(ADOPT_TOPIC, |out| {
+        put_spec(out, spec);
+        out.u32(drawn);
+    });
+}
+
+fn put_raise(out: &mut Writer, id: &TopicId, epoch: LeaderEpoch) {
+    out.record(RAISE_EPOCH, |out| {
+        put_topic_id(out, id);
+        out.u32(epoch.get());
+    });
+}
+
+fn take_epoch(from: &mut Reader<'_>) -> Result<LeaderEpoch, DecodeError> {
+    let value = from.u32()?;
+    LeaderEpoch::from_wire(value.cast_signed()).ok_or(DecodeError::Illegal { what: "leader epoch", value: value.into() })
 }
 
 fn take_register(from: &mut Reader<'_>) -> Result<MetadataCommand, DecodeError> {
