@@ -24,6 +24,7 @@ pub(crate) mod group;
 pub(crate) mod http;
 mod init;
 pub(crate) mod manual;
+mod mirror;
 pub(crate) mod offsets;
 pub(crate) mod output;
 pub(crate) mod produce;
@@ -48,6 +49,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::login::Mechanism;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use rapidmq_perf::bench::Target;
 
@@ -91,6 +93,9 @@ enum Verb {
     /// List, describe and abort transactions.
     #[command(subcommand)]
     Txn(txn::Verb),
+    /// Move topics here from a Kafka cluster, at their own offsets.
+    #[command(subcommand)]
+    Mirror(mirror::Verb),
     /// Limit the resources that users, client ids and addresses may use.
     #[command(subcommand)]
     Quota(quota::Verb),
@@ -188,6 +193,7 @@ fn carry_out(cli: &Cli) -> Result<(), Failure> {
         Verb::Cat(args) => cat::run(args),
         Verb::Group(verb) => group::run(verb),
         Verb::Txn(verb) => txn::run(verb),
+        Verb::Mirror(verb) => mirror::run(verb),
         Verb::Quota(verb) => quota::run(verb),
         Verb::Bench(verb) => bench::run(verb),
         Verb::Check(args) => check::run(args),
@@ -314,6 +320,7 @@ impl Credentials {
             (Some(user), Some(password)) => Ok(Some(Arc::new(Login {
                 user: user.to_owned(),
                 password: password.clone(),
+                mechanism: Mechanism::ScramSha512,
             }))),
             (Some(user), None) => {
                 let what = format!("the password of {user} is missing");

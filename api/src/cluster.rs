@@ -92,7 +92,7 @@ impl ClusterCommand {
         match self {
             Self::Quorum => ClusterReply::Quorum(Err(error)),
             Self::Telemetry(_) => ClusterReply::Telemetry(Err(error)),
-Self::Mirror(_) => ClusterReply::Mirrored(Err(error)),
+            Self::Mirror(_) => ClusterReply::Mirrored(Err(error)),
         }
     }
 }

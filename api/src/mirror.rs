@@ -106,6 +106,14 @@ impl Run {
         self.epoch
     }
 
+    /// Whether it has records of a transaction. Markers do not count.
+    #[must_use]
+    pub fn has_transaction(&self) -> bool {
+        self.batches
+            .iter()
+            .any(|(info, _)| info.is_transactional && !info.is_control)
+    }
+
     /// Its batches, in order.
     #[must_use]
     pub fn into_batches(self) -> Vec<(BatchInfo, BytesMut)> {
@@ -118,7 +126,10 @@ impl Run {
 /// # Errors
 /// See [`PlanError`].
 pub fn plan(at: Offset, batches: &[u8]) -> Result<Vec<Run>, PlanError> {
-    let mut plan = Plan { at, runs: Vec::new() };
+    let mut plan = Plan {
+        at,
+        runs: Vec::new(),
+    };
     for batch in Batches::new(batches) {
         let (info, bytes) = batch?;
         plan.take(&info, bytes)?;
@@ -131,7 +142,10 @@ pub fn plan(at: Offset, batches: &[u8]) -> Result<Vec<Run>, PlanError> {
 /// # Errors
 /// [`PlanError::TooFar`].
 pub fn plan_gap(gap: std::ops::Range<Offset>) -> Result<Vec<Run>, PlanError> {
-    let mut plan = Plan { at: gap.start, runs: Vec::new() };
+    let mut plan = Plan {
+        at: gap.start,
+        runs: Vec::new(),
+    };
     plan.fill(gap.end)?;
     Ok(plan.runs)
 }
@@ -172,7 +186,9 @@ impl Plan {
         }
         while self.end() < upto {
             let left = u32::try_from(self.end().distance(upto)).unwrap_or(u32::MAX);
-            let mut filler = BatchBuilder::new(-1).reaching(left.min(FILLER_OFFSETS_MAX) - 1).build();
+            let mut filler = BatchBuilder::new(-1)
+                .reaching(left.min(FILLER_OFFSETS_MAX) - 1)
+                .build();
             let epoch = self.runs.last().and_then(Run::epoch);
             stamp_offset_epoch(&mut filler, self.end(), epoch.unwrap_or_default());
             self.push(filler, epoch)?;
@@ -189,7 +205,12 @@ impl Plan {
                 run.end = end;
                 run.batches.push((info, batch));
             }
-            Some(_) | None => self.runs.push(Run { at, end, epoch, batches: vec![(info, batch)] }),
+            Some(_) | None => self.runs.push(Run {
+                at,
+                end,
+                epoch,
+                batches: vec![(info, batch)],
+            }),
         }
         Ok(())
     }

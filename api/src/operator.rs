@@ -6,6 +6,7 @@
 //! Source: docs/design/gateway.md#structure, docs/design/gateway.md#health-and-alerts.
 
 use std::io;
+use std::os::fd::OwnedFd;
 use std::process::Child;
 
 use crate::Secret;
@@ -148,6 +149,24 @@ pub trait Operator: Send + Sync {
 
     /// The last persisted text. May block on the disk.
     fn kept(&self) -> Option<String>;
+
+    /// Replaces the definitions of the mirrors, which only the broker's user may read. May wait for the device.
+    ///
+    /// # Errors
+    /// The text is not durable.
+    fn store_mirrors(&self, text: &str) -> io::Result<()>;
+
+    /// The definitions of the mirrors; `None` if there never were any.
+    ///
+    /// # Errors
+    /// The file exists and cannot be read.
+    fn stored_mirrors(&self) -> io::Result<Option<String>>;
+
+    /// Starts a process that reads the source of a mirror and answers on this socket.
+    ///
+    /// # Errors
+    /// The system cannot start a process.
+    fn start_mirror_reader(&self, socket: OwnedFd) -> io::Result<Child>;
 
     /// Reads a secret that the operator stored for the broker.
     ///

@@ -90,7 +90,7 @@ impl PartitionCommand {
             Self::EpochEnd(query) => (&query.topic, query.partition),
             Self::DeleteRecords(deletion) => (&deletion.topic, deletion.partition),
             Self::EndTransaction(end) => (&end.topic, end.partition),
-Self::Place(place) => (&place.topic, place.partition),
+            Self::Place(place) => (&place.topic, place.partition),
         };
         Route::Partition(topic, partition)
     }

@@ -317,7 +317,9 @@ impl Shard {
             Command::Partition(command) => self.handle_partition_command(now, origin, command),
             Command::Topic(command) => self.handle_topic_command(now, origin, command),
             Command::Cluster(ClusterCommand::Quorum) => self.ask_quorum(now, origin),
-Command::Cluster(ClusterCommand::Mirror(change)) => self.change_mirror(now, origin, change),
+            Command::Cluster(ClusterCommand::Mirror(change)) => {
+                self.change_mirror(now, origin, change)
+            }
             Command::Cluster(ClusterCommand::Telemetry(client)) => {
                 let plan = telemetry::plan(&self.image, &client, self.prng.bytes16());
                 self.reply(origin, ClusterReply::Telemetry(Ok(plan)));
@@ -366,7 +368,7 @@ Command::Cluster(ClusterCommand::Mirror(change)) => self.change_mirror(now, orig
                 self.delete_records(now, origin, &deletion);
             }
             PartitionCommand::EndTransaction(end) => self.end_transaction(now, origin, &end),
-PartitionCommand::Place(place) => self.place_run(now, origin, place),
+            PartitionCommand::Place(place) => self.place_run(now, origin, place),
         }
     }
 

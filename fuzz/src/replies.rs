@@ -40,7 +40,7 @@ pub(crate) fn reply_to(command: &Command, prng: &mut Prng) -> Option<Reply> {
     Some(match command {
         Command::Partition(command) => partition_reply(command, prng, fails)?.into(),
         Command::Topic(command) => topic_reply(command, fails).into(),
-Command::Cluster(ClusterCommand::Mirror(_)) => ClusterReply::Mirrored(Ok(())).into(),
+        Command::Cluster(ClusterCommand::Mirror(_)) => ClusterReply::Mirrored(Ok(())).into(),
         Command::Cluster(ClusterCommand::Quorum) => {
             ClusterReply::Quorum(or_metadata(fails, quorum)).into()
         }
@@ -121,7 +121,7 @@ fn partition_reply(
             true => Err(AppendError::DiskFull),
             false => Ok(()),
         }),
-PartitionCommand::Place(_) => PartitionReply::Appended(Err(AppendError::DiskFull)),
+        PartitionCommand::Place(_) => PartitionReply::Appended(Err(AppendError::DiskFull)),
         PartitionCommand::Append(append) => PartitionReply::Appended(appended(append, fails)),
         PartitionCommand::Fetch(fetch) => PartitionReply::Fetched(fetched(fetch, prng, fails)),
         PartitionCommand::ListOffset(_) => {

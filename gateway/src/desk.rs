@@ -33,6 +33,7 @@ use crate::events::Events;
 use crate::groups::lag::Trail;
 use crate::health::Limits;
 use crate::history::History;
+use crate::mirrors::Mirrors;
 use crate::process;
 use crate::records::Hub;
 use crate::start::{GatewayConfig, Label};
@@ -69,6 +70,7 @@ pub(crate) struct Desk {
     pub(crate) benchmarks: Benchmarks,
     pub(crate) hub: Hub,
     pub(crate) alerts: Alerts,
+    pub(crate) mirrors: Mirrors,
     pub(crate) trail: Trail,
     /// Held by a survey for the history.
     pub(crate) surveying: Rc<()>,
@@ -120,6 +122,7 @@ impl Desk {
             benchmarks: Benchmarks::default(),
             hub: Hub::default(),
             alerts: Alerts::default(),
+            mirrors: Mirrors::default(),
             trail: Trail::default(),
             surveying: Rc::new(()),
             started_ms: clock::wall_ms(),

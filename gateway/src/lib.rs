@@ -36,6 +36,7 @@ mod history;
 pub mod kit;
 mod list;
 mod metrics;
+mod mirrors;
 mod offsets;
 mod openapi;
 mod opening;
@@ -56,5 +57,6 @@ mod untaken;
 
 pub use cores::Guest;
 pub use metrics::reference;
+pub use mirrors::protocol as mirror_protocol;
 pub use start::{Gateway, GatewayConfig, Label};
 pub use state::{Phase, Serving, State};

@@ -21,7 +21,7 @@ use crate::connection;
 use crate::desk::Desk;
 use crate::either::{Either, either};
 use crate::state::Phase;
-use crate::{alerts, benchmarks, history, opening};
+use crate::{alerts, benchmarks, history, mirrors, opening};
 
 /// Pause after the system refused a connection, mostly for lack of descriptors.
 const REFUSED_PAUSE: Duration = Duration::from_millis(100);
@@ -40,6 +40,7 @@ pub(crate) async fn serve(
     spawn_local(history::keep(Rc::clone(&desk)));
     spawn_local(access::forward(Rc::clone(&desk)));
     spawn_local(alerts::keep(Rc::clone(&desk)));
+    spawn_local(mirrors::keep(Rc::clone(&desk)));
     spawn_local(benchmarks::tidy(Rc::clone(&desk)));
     spawn_local(see_off(Rc::clone(&desk), Rc::clone(&begun), is_idle));
     loop {

@@ -8,7 +8,9 @@
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpListener};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -73,19 +75,57 @@ struct Process {
 /// Name of the file in the data directory that has rules and sinks of alerts.
 const KEPT: &str = "console.json";
 
+/// The file with the definitions of the mirrors.
+const MIRRORS: &str = "mirrors.json";
+
+impl Process {
+    /// Replaces a file in the data directory atomically. Only the broker's user may read it.
+    fn replace(&self, name: &Path, text: &str) -> io::Result<()> {
+        let kept = self.data_dir.join(name);
+        let next = kept.with_extension("next");
+        let mut file = File::options()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(&next)?;
+        file.write_all(text.as_bytes())?;
+        file.sync_all()?;
+        fs::rename(&next, &kept)?;
+        File::open(&self.data_dir)?.sync_all()
+    }
+}
+
 impl Operator for Process {
     fn take_events(&self) -> Vec<Event> {
         logging::take_events()
     }
 
     fn keep(&self, text: &str) -> io::Result<()> {
-        let kept = self.data_dir.join(KEPT);
-        let next = kept.with_extension("next");
-        let mut file = File::create(&next)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&next, &kept)?;
-        File::open(&self.data_dir)?.sync_all()
+        self.replace(Path::new(KEPT), text)
+    }
+
+    fn store_mirrors(&self, text: &str) -> io::Result<()> {
+        self.replace(Path::new(MIRRORS), text)
+    }
+
+    fn stored_mirrors(&self) -> io::Result<Option<String>> {
+        match fs::read_to_string(self.data_dir.join(MIRRORS)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => read.map(Some),
+        }
+    }
+
+    fn start_mirror_reader(&self, socket: OwnedFd) -> io::Result<Child> {
+        // This path names the running program even after an upgrade has replaced its file.
+        Command::new("/proc/self/exe")
+            .arg0("rapidmq")
+            .args(["mirror", "reader"])
+            .process_group(0)
+            .stdin(socket)
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
     }
 
     fn kept(&self) -> Option<String> {

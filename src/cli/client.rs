@@ -54,6 +54,8 @@ pub(crate) struct Login {
     pub(crate) user: String,
     /// The password.
     pub(crate) password: String,
+    /// PLAIN, or one of the SCRAM mechanisms.
+    pub(crate) mechanism: Mechanism,
 }
 
 impl std::fmt::Debug for Login {
@@ -159,13 +161,12 @@ impl Connection {
         let began = clock::now();
         let what = format!("logging in as {}", login.user);
         let mut handshake = SaslHandshakeRequest::default();
-        handshake.mechanism = StrBytes::from(Mechanism::ScramSha512.name());
-        wire_error::check(self.call(&handshake)?.error_code, &what)?;
-        let client = Client::new(Hash::Sha512, &login.user, &secrets::random::<24>()?);
-        let challenge = self.say(client.hello(), &what)?.auth_bytes;
-        let garbage = |error: ScramError| Failure::new(Kind::Failed, format!("{what}: {error}"));
-        let proof = client.prove(&challenge, login.password.as_bytes());
-        let (proof, expected) = proof.map_err(garbage)?;
+        handshake.mechanism = StrBytes::from(login.mechanism.name());
+        let greeting = self.call(&handshake)?;
+        let offered = Vec::from_iter(greeting.mechanisms.iter().map(StrBytes::as_str)).join(", ");
+        let why = (!offered.is_empty()).then(|| format!("the broker offers {offered}"));
+        wire_error::check_with(greeting.error_code, why.as_deref(), &what)?;
+        let (proof, expected) = self.prove(login, &what)?;
         let welcome = self.say(proof, &what)?;
         let lifetime = u64::try_from(welcome.session_lifetime_ms)
             .ok()
@@ -177,6 +178,29 @@ impl Connection {
             true => Ok(()),
             false => Err(self.garbage("a login that it cannot check")),
         }
+    }
+
+    /// The last message of a login, and the answer that the broker must give to it.
+    fn prove(&mut self, login: &Login, what: &str) -> Result<(Vec<u8>, Vec<u8>), Failure> {
+        let hash = match login.mechanism {
+            Mechanism::ScramSha256 => Hash::Sha256,
+            Mechanism::ScramSha512 => Hash::Sha512,
+            Mechanism::Plain => {
+                return Ok((
+                    format!("\0{}\0{}", login.user, login.password).into(),
+                    Vec::new(),
+                ));
+            }
+            Mechanism::OAuthBearer => {
+                return Err(Failure::new(Kind::Usage, "OAUTHBEARER takes no password"));
+            }
+        };
+        let client = Client::new(hash, &login.user, &secrets::random::<24>()?);
+        let challenge = self.say(client.hello(), what)?.auth_bytes;
+        let garbage = |error: ScramError| Failure::new(Kind::Failed, format!("{what}: {error}"));
+        client
+            .prove(&challenge, login.password.as_bytes())
+            .map_err(garbage)
     }
 
     fn say(&mut self, token: Vec<u8>, what: &str) -> Result<SaslAuthenticateResponse, Failure> {
@@ -324,7 +348,9 @@ fn decode<R: RequestResponsePair>(
     body: Bytes,
     version: ApiVersion,
 ) -> Result<R::Response, kafka_wire_core::DecodeError> {
-    let mut decoder = Decoder::new(body, DecodeLimits::default())?;
+    let mut limits = DecodeLimits::default();
+    limits.max_bytes_bytes = RESPONSE_BYTES_MAX;
+    let mut decoder = Decoder::new(body, limits)?;
     R::Response::decode(&mut decoder, version)
 }
 

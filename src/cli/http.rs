@@ -91,6 +91,23 @@ impl Asked {
             authorization,
         })
     }
+
+    /// As [`Self::open`], for a request whose body holds a password or a key.
+    ///
+    /// # Errors
+    /// Also if the body would cross the network without TLS.
+    pub(crate) fn open_for_secrets(&self) -> Result<Http, Failure> {
+        let mut http = self.open()?;
+        if !http.address.starts_with("https://") {
+            require_loopback(&http.address)?;
+            http.agent = Agent::config_builder()
+                .http_status_as_error(false)
+                .proxy(None)
+                .build()
+                .into();
+        }
+        Ok(http)
+    }
 }
 
 fn require_loopback(address: &str) -> Result<(), Failure> {
@@ -166,6 +183,15 @@ impl Http {
                 .header("content-type", "application/json")
                 .send(body.to_string()),
         )
+    }
+
+    /// Deletes what is at a path.
+    ///
+    /// # Errors
+    /// As [`Self::get`].
+    pub(crate) fn delete(&self, path: &str) -> Result<Value, Failure> {
+        let request = self.logged_in(self.agent.delete(self.url(path))).config();
+        self.read(request.timeout_global(Some(PATIENCE)).build().call())
     }
 
     /// Follows a stream of events: its name and its data; `false` ends it.

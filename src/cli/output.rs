@@ -157,7 +157,8 @@ fn table(listing: &Listing) -> Result<(), Failure> {
     line(&table.trim_fmt())
 }
 
-fn plain(value: &Value) -> String {
+/// A value as the cell of a table shows it.
+pub(crate) fn plain(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::String(text) => printable(text),

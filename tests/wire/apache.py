@@ -70,11 +70,19 @@ class Apache:
             }
         self.settings |= settings or {}
 
+    def joined(self, home, settings):
+        """A second broker of this cluster, not yet started."""
+        quorum = "controller.quorum.bootstrap.servers"
+        other = Apache(home, settings | {"node.id": 2, "process.roles": "broker", quorum: self.settings[quorum]})
+        other.settings["listeners"] = other.settings["listeners"].rpartition(",")[0]
+        return other
+
     def __enter__(self):
         self.home.mkdir(parents=True, exist_ok=True)
         config = properties(self.home / "server.properties", self.settings)
         users = ["--add-scram", f"SCRAM-SHA-256=[name=admin,password={self.admin}]"] if self.admin else []
-        subprocess.run(java("kafka.tools.StorageTool", "format", "-t", "YXBhY2hlLWthZmthLXJlZg", "-c", config, "--standalone", *users),
+        voters = "--standalone" if "controller" in self.settings["process.roles"] else "--no-initial-controllers"
+        subprocess.run(java("kafka.tools.StorageTool", "format", "-t", "YXBhY2hlLWthZmthLXJlZg", "-c", config, voters, *users),
                        check=True, stdout=subprocess.DEVNULL)
         with open(self.log, "wb") as log:
             self.process = subprocess.Popen(self.inside(*java("kafka.Kafka", config, flags=self.flags, logs=True)), stdout=log, stderr=log)

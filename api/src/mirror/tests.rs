@@ -24,45 +24,81 @@ fn record(base: u64, epoch: u32) -> BytesMut {
 /// First offset, end and epoch of each run.
 fn planned(at: u64, batches: &[BytesMut]) -> Result<Vec<(u64, u64, Option<u32>)>, PlanError> {
     let outline = |run: &Run| (run.at.get(), run.end.get(), run.epoch.map(LeaderEpoch::get));
-    Ok(plan(Offset::new(at), &batches.concat())?.iter().map(outline).collect())
+    Ok(plan(Offset::new(at), &batches.concat())?
+        .iter()
+        .map(outline)
+        .collect())
 }
 
 #[test]
 fn a_gap_belongs_to_the_epoch_before_it() {
     let runs = planned(2, &[record(5, 1), record(7, 1), record(20, 4)]);
-    assert_eq!(runs.unwrap(), [(2, 5, None), (5, 20, Some(1)), (20, 21, Some(4))]);
+    assert_eq!(
+        runs.unwrap(),
+        [(2, 5, None), (5, 20, Some(1)), (20, 21, Some(4))]
+    );
 }
 
 #[test]
 fn a_run_has_a_bounded_number_of_batches() {
     let most = RUN_BATCHES_MAX as u64;
     let batches: Vec<_> = (0..=most).map(|at| record(at, 0)).collect();
-    assert_eq!(planned(0, &batches).unwrap(), [(0, most, Some(0)), (most, most + 1, Some(0))]);
+    assert_eq!(
+        planned(0, &batches).unwrap(),
+        [(0, most, Some(0)), (most, most + 1, Some(0))]
+    );
 }
 
 #[test]
 fn only_an_empty_batch_may_overlap_the_log() {
     let empty = stamped(BatchBuilder::new(-1).reaching(9).build(), 0, 0);
     assert_eq!(planned(4, &[empty]).unwrap(), [(4, 10, None)]);
-    assert!(matches!(planned(4, &[record(3, 0)]), Err(PlanError::Overlap { .. })));
+    assert!(matches!(
+        planned(4, &[record(3, 0)]),
+        Err(PlanError::Overlap { .. })
+    ));
 }
 
 #[test]
 fn damaged_batches_and_absurd_offsets_are_refused() {
     let mut damaged = record(0, 0);
     *damaged.last_mut().unwrap() ^= 1;
-    assert!(matches!(planned(0, &[damaged]), Err(PlanError::Batch(BatchError::BadCrc { .. }))));
-    assert!(matches!(planned(0, &[record(1 << 60, 0)]), Err(PlanError::TooFar(_))));
+    assert!(matches!(
+        planned(0, &[damaged]),
+        Err(PlanError::Batch(BatchError::BadCrc { .. }))
+    ));
+    assert!(matches!(
+        planned(0, &[record(1 << 60, 0)]),
+        Err(PlanError::TooFar(_))
+    ));
 }
 
 #[test]
 fn leftovers_of_the_cleaner_open_no_transaction() {
     let (id, epoch) = (ProducerId::new(7), ProducerEpoch::new(0));
-    let producer = BatchProducer { id, epoch, base_sequence: None };
-    let emptied = BatchBuilder::new(1).producer(producer).transactional().reaching(0).build();
-    let marker = Marker { outcome: Outcome::Committed, coordinator_epoch: 0 };
-    let bytes = [stamped(emptied, 0, 0), stamped(hollow(&marker.build(id, epoch, 1)), 1, 0)].concat();
-    let batches = plan(Offset::ZERO, &bytes).unwrap().into_iter().flat_map(Run::into_batches);
+    let producer = BatchProducer {
+        id,
+        epoch,
+        base_sequence: None,
+    };
+    let emptied = BatchBuilder::new(1)
+        .producer(producer)
+        .transactional()
+        .reaching(0)
+        .build();
+    let marker = Marker {
+        outcome: Outcome::Committed,
+        coordinator_epoch: 0,
+    };
+    let bytes = [
+        stamped(emptied, 0, 0),
+        stamped(hollow(&marker.build(id, epoch, 1)), 1, 0),
+    ]
+    .concat();
+    let batches = plan(Offset::ZERO, &bytes)
+        .unwrap()
+        .into_iter()
+        .flat_map(Run::into_batches);
     let flags = batches.map(|(_, bytes)| BatchInfo::parse(&bytes).unwrap().is_transactional);
     assert_eq!(Vec::from_iter(flags), [false, false]);
 }

@@ -119,7 +119,9 @@ impl Step {
                 self.image.leave_first_producer_range(*drawn);
                 MetadataResult::Each(vec![self.create(spec)])
             }
-            MetadataCommand::RaiseEpoch(id, epoch) => self.change_mirrored(&[*id], |topic| topic.raise_epoch(*epoch)),
+            MetadataCommand::RaiseEpoch(id, epoch) => {
+                self.change_mirrored(&[*id], |topic| topic.raise_epoch(*epoch))
+            }
             MetadataCommand::ReleaseTopics(ids) => self.change_mirrored(ids, TopicState::release),
             MetadataCommand::AlterUsers(changes) => {
                 self.changes.push(Change::UsersChanged);
@@ -230,9 +232,17 @@ impl Step {
     }
 
     /// Skips topics that are not mirrored, so a command may be repeated after a lost answer.
-    fn change_mirrored(&mut self, ids: &[TopicId], change: impl Fn(&mut TopicState)) -> MetadataResult {
+    fn change_mirrored(
+        &mut self,
+        ids: &[TopicId],
+        change: impl Fn(&mut TopicState),
+    ) -> MetadataResult {
         for id in ids {
-            if let Some(topic) = self.image.topic(*id).filter(|topic| topic.mirror().is_some()) {
+            if let Some(topic) = self
+                .image
+                .topic(*id)
+                .filter(|topic| topic.mirror().is_some())
+            {
                 let mut topic = TopicState::clone(topic);
                 change(&mut topic);
                 self.changes.push(Change::EpochsChanged(*id));

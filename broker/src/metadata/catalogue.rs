@@ -35,7 +35,10 @@ impl Catalogue for Image {
     fn mirrored(&self, mirror: &str) -> Vec<MirroredTopic> {
         let topics = self.topics().filter_map(|topic| {
             let (_, source) = topic.mirror().filter(|(name, _)| *name == mirror)?;
-            Some(MirroredTopic { view: topic_view(topic), source })
+            Some(MirroredTopic {
+                view: topic_view(topic),
+                source,
+            })
         });
         topics.collect()
     }

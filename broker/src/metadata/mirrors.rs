@@ -82,16 +82,29 @@ pub fn plan_mirror(
     prng: &mut Prng,
 ) -> Result<MetadataCommand, MetadataError> {
     match change {
-        MirrorChange::Adopt { topic, .. } if names::is_internal(&topic.name) => {
-            Err(MetadataError::Policy(format!("topic {} is internal", topic.name)))
-        }
-        MirrorChange::Adopt { mirror, topic, source } => {
-            let is_used = source.is_none() || image.topic(source).is_some() || image.is_deleted(source);
-            let id = if is_used { fresh_id(image, prng) } else { source };
+        MirrorChange::Adopt { topic, .. } if names::is_internal(&topic.name) => Err(
+            MetadataError::Policy(format!("topic {} is internal", topic.name)),
+        ),
+        MirrorChange::Adopt {
+            mirror,
+            topic,
+            source,
+        } => {
+            let is_used =
+                source.is_none() || image.topic(source).is_some() || image.is_deleted(source);
+            let id = if is_used {
+                fresh_id(image, prng)
+            } else {
+                source
+            };
             let mut spec = plan_create(image, config, &topic, id)?;
-            spec.configs.push((MARK.to_owned(), format!("{source} {mirror}")));
+            spec.configs
+                .push((MARK.to_owned(), format!("{source} {mirror}")));
             let [a, b, c, d, ..] = prng.bytes16();
-            Ok(MetadataCommand::AdoptTopic(Box::new(spec), u32::from_le_bytes([a, b, c, d])))
+            Ok(MetadataCommand::AdoptTopic(
+                Box::new(spec),
+                u32::from_le_bytes([a, b, c, d]),
+            ))
         }
         MirrorChange::RaiseEpoch(topic, epoch) => Ok(MetadataCommand::RaiseEpoch(topic, epoch)),
         MirrorChange::Release(topics) => Ok(MetadataCommand::ReleaseTopics(topics)),

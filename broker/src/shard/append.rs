@@ -153,7 +153,9 @@ impl Shard {
         if partition.is_internal {
             return Err(AppendError::InternalTopic);
         }
-if partition.is_mirrored { return Err(AppendError::Mirrored); }
+        if partition.is_mirrored {
+            return Err(AppendError::Mirrored);
+        }
         if candidate.info.is_log_append_time {
             // The topic, not the producer, decides the timestamp type.
             clear_log_append_time(&mut candidate.batch);

@@ -5,7 +5,7 @@
 //! Invariants: a run is answered when it is durable; a log has no epoch above its partition's leader epoch.
 //! Source: ADR-0031.
 
-use api::error::{AppendError, PartitionError};
+use api::error::{AppendError, PartitionError, TransactionError};
 use api::mirror::{MirrorChange, Place, Run};
 use api::partition::HeaderFound;
 use api::{ClusterReply, Origin};
@@ -29,7 +29,9 @@ impl Shard {
     }
 
     pub(super) fn place_run(&mut self, now: Now, origin: Origin, place: Place) {
-        let placed = self.check_run(&place).and_then(|log| self.append_run(now, origin, log, place.run));
+        let placed = self
+            .check_run(&place)
+            .and_then(|log| self.append_run(now, origin, log, place.run));
         if let Err(error) = placed {
             self.refuse_append(origin, error);
         }
@@ -41,10 +43,14 @@ impl Shard {
         let bounds = self.store.bounds(log).ok_or(PartitionError::NotLeader)?;
         let (at, end, epoch) = (place.run.at(), bounds.log_end, place.run.epoch());
         if !partition.is_mirrored {
-            return Err(AppendError::InvalidRecord("the topic is not mirrored".to_owned()));
+            return Err(AppendError::InvalidRecord(
+                "the topic is not mirrored".to_owned(),
+            ));
         }
         if at != end {
-            return Err(AppendError::InvalidRecord(format!("the log ends at offset {end}, not at {at}")));
+            return Err(AppendError::InvalidRecord(format!(
+                "the log ends at offset {end}, not at {at}"
+            )));
         }
         partition.check_epoch(epoch.filter(|epoch| *epoch > partition.leader_epoch))?;
         // The start of an epoch must not become durable before the records below it.
@@ -52,14 +58,23 @@ impl Shard {
         if is_early || self.store.is_overfull() || !partition.waiters.has_room_for_append() {
             return Err(PartitionError::Busy.into());
         }
-        if !self.store.may_begin_transaction(log) {
-            return Err(api::error::TransactionError::TooMany.into());
+        if !self.store.may_begin_transaction(log) && place.run.has_transaction() {
+            return Err(TransactionError::TooMany.into());
         }
         Ok(log)
     }
 
-    fn append_run(&mut self, now: Now, origin: Origin, log: LogId, run: Run) -> Result<(), AppendError> {
-        let partition = self.directory.get_mut(log).ok_or(PartitionError::NotLeader)?;
+    fn append_run(
+        &mut self,
+        now: Now,
+        origin: Origin,
+        log: LogId,
+        run: Run,
+    ) -> Result<(), AppendError> {
+        let partition = self
+            .directory
+            .get_mut(log)
+            .ok_or(PartitionError::NotLeader)?;
         if let Some(epoch) = run.epoch() {
             self.store.start_epoch(now, log, epoch);
         }
@@ -67,7 +82,10 @@ impl Shard {
         let mut last_offset = base_offset;
         for (info, batch) in run.into_batches() {
             let appended = self.store.append(now, log, batch, &info).map_err(refused)?;
-            assert_eq!(appended.base_offset, info.base_offset, "a placed batch keeps its offset");
+            assert_eq!(
+                appended.base_offset, info.base_offset,
+                "a placed batch keeps its offset"
+            );
             last_offset = appended.last_offset;
             let (records, bytes) = (u64::from(info.records), u64::from(info.bytes));
             partition.traffic.appended_records += records;
@@ -76,8 +94,16 @@ impl Shard {
             self.meters.appended.add(bytes);
         }
         assert_eq!(last_offset.next(), end);
-        let target = AppendTarget::Client { origin, base_offset, log_append_time: None, header: HeaderFound::Believed };
-        partition.waiters.park_append(AppendWaiter { last_offset, target });
+        let target = AppendTarget::Client {
+            origin,
+            base_offset,
+            log_append_time: None,
+            header: HeaderFound::Believed,
+        };
+        partition.waiters.park_append(AppendWaiter {
+            last_offset,
+            target,
+        });
         Ok(())
     }
 }

@@ -157,7 +157,7 @@ impl Shard {
             Pending::AutoCreate(..) | Pending::TransactionsTopic(_) | Pending::ProducerIds => 0,
             Pending::Quorum(_)
             | Pending::Token(..)
-| Pending::Mirror(_)
+            | Pending::Mirror(_)
             | Pending::AclsDeleted(..)
             | Pending::AuditHead => 1,
             Pending::Create(_, topics) => topics.len(),
@@ -223,7 +223,7 @@ impl Shard {
                 self.reply(origin, AclReply::Deleted(each.collect()));
             }
             Pending::AuditHead => {}
-Pending::Mirror(origin) => self.reply(origin, ClusterReply::Mirrored(outcome())),
+            Pending::Mirror(origin) => self.reply(origin, ClusterReply::Mirrored(outcome())),
             Pending::Quorum(origin) => {
                 let error = outcome().err().unwrap_or(MetadataError::TimedOut);
                 self.reply(origin, ClusterReply::Quorum(Err(error)));

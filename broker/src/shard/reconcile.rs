@@ -149,7 +149,7 @@ impl Shard {
             if let Some(partition) = self.directory.get_mut(log) {
                 partition.rules = policies.rules;
                 partition.is_delete_policy = policies.is_delete_policy;
-partition.is_mirrored = policies.is_mirrored;
+                partition.is_mirrored = policies.is_mirrored;
             }
             self.store.configure(log, policies.log.clone());
             return log;
@@ -171,7 +171,7 @@ partition.is_mirrored = policies.is_mirrored;
             rules: policies.rules,
             is_delete_policy: policies.is_delete_policy,
             is_internal,
-is_mirrored: policies.is_mirrored,
+            is_mirrored: policies.is_mirrored,
             leader_epoch,
             watermark,
             waiters: Waiters::default(),
@@ -190,7 +190,9 @@ is_mirrored: policies.is_mirrored,
         if partition.leader_epoch < epoch {
             partition.leader_epoch = epoch;
             // A mirrored log takes its epochs from the batches that are placed.
-            if !partition.is_mirrored { self.store.start_epoch(now, log, epoch); }
+            if !partition.is_mirrored {
+                self.store.start_epoch(now, log, epoch);
+            }
             self.wake_all_readers(log);
         }
     }

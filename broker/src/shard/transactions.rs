@@ -329,7 +329,9 @@ impl Shard {
         }
         let partition = self.directory.get_mut(log);
         let partition = partition.ok_or(PartitionError::NotLeader)?;
-if partition.is_mirrored { return Err(AppendError::Mirrored); }
+        if partition.is_mirrored {
+            return Err(AppendError::Mirrored);
+        }
         if !partition.waiters.has_room_for_append() {
             return Err(PartitionError::Busy.into());
         }

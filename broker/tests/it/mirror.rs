@@ -8,7 +8,10 @@
 use api::error::{AppendError, PartitionError};
 use api::metadata::{ConfigChange, ConfigResource};
 use api::mirror::{MirrorChange, Place, plan};
-use api::{ClusterCommand, ClusterReply, ConfigCommand, Origin, PartitionCommand, ProducerCommand, ProducerReply, Reply};
+use api::{
+    ClusterCommand, ClusterReply, ConfigCommand, Origin, PartitionCommand, ProducerCommand,
+    ProducerReply, Reply,
+};
 use bytes::BytesMut;
 use model::batch::{BatchInfo, stamp_offset_epoch};
 use model::ids::TopicId;
@@ -21,18 +24,31 @@ const SOURCE: TopicId = TopicId::from_bytes([9; 16]);
 
 fn change(rig: &mut Rig, change: MirrorChange) {
     let reply = rig.ask(ClusterCommand::Mirror(change).into());
-    assert!(matches!(reply, Reply::Cluster(ClusterReply::Mirrored(Ok(())))), "{reply:?}");
+    assert!(
+        matches!(reply, Reply::Cluster(ClusterReply::Mirrored(Ok(())))),
+        "{reply:?}"
+    );
 }
 
 fn adopt(rig: &mut Rig) {
     let topic = Box::new(Rig::new_topic("t", 1, &[("rapidmq.durability", "memory")]));
-    change(rig, MirrorChange::Adopt { mirror: "old".to_owned(), topic, source: SOURCE });
+    change(
+        rig,
+        MirrorChange::Adopt {
+            mirror: "old".to_owned(),
+            topic,
+            source: SOURCE,
+        },
+    );
 }
 
 fn mirrored() -> Rig {
     let mut rig = Rig::new();
     adopt(&mut rig);
-    change(&mut rig, MirrorChange::RaiseEpoch(SOURCE, LeaderEpoch::new(5)));
+    change(
+        &mut rig,
+        MirrorChange::RaiseEpoch(SOURCE, LeaderEpoch::new(5)),
+    );
     rig
 }
 
@@ -43,7 +59,14 @@ fn stamped(mut batch: BytesMut, base: u64, epoch: u32) -> BytesMut {
 
 fn place(rig: &mut Rig, at: u64, bytes: &[u8]) -> Result<(), AppendError> {
     for run in plan(Offset::new(at), bytes).unwrap() {
-        let origin: Origin = rig.send(PartitionCommand::Place(Place { topic: named("t"), partition: P0, run }).into());
+        let origin: Origin = rig.send(
+            PartitionCommand::Place(Place {
+                topic: named("t"),
+                partition: P0,
+                run,
+            })
+            .into(),
+        );
         rig.appended(origin).unwrap()?;
     }
     Ok(())
@@ -71,11 +94,22 @@ fn a_run_is_refused_unless_it_continues_a_mirrored_log() {
     let mut rig = mirrored();
     let first = stamped(batch(1, 3), 0, 0);
     place(&mut rig, 0, &first).unwrap();
-    assert!(matches!(place(&mut rig, 0, &first), Err(AppendError::InvalidRecord(_))));
+    assert!(matches!(
+        place(&mut rig, 0, &first),
+        Err(AppendError::InvalidRecord(_))
+    ));
     let early = place(&mut rig, 3, &stamped(batch(1, 1), 3, 6));
-    assert!(matches!(early, Err(AppendError::Partition(PartitionError::UnknownLeaderEpoch { .. }))));
+    assert!(matches!(
+        early,
+        Err(AppendError::Partition(
+            PartitionError::UnknownLeaderEpoch { .. }
+        ))
+    ));
     change(&mut rig, MirrorChange::Release(vec![SOURCE]));
-    assert!(matches!(place(&mut rig, 3, &stamped(batch(1, 1), 3, 0)), Err(AppendError::InvalidRecord(_))));
+    assert!(matches!(
+        place(&mut rig, 3, &stamped(batch(1, 1), 3, 0)),
+        Err(AppendError::InvalidRecord(_))
+    ));
     assert_eq!(read(&mut rig, 0), first);
 }
 
@@ -83,8 +117,18 @@ fn a_run_is_refused_unless_it_continues_a_mirrored_log() {
 fn writers_are_refused_until_the_release_even_if_all_configs_are_replaced() {
     let mut rig = mirrored();
     rig.alter("t", "retention.ms", "-1");
-    let changes = vec![ConfigChange { resource: ConfigResource::Topic("t".to_owned()), is_replacement: true, changes: Vec::new() }];
-    rig.ask(ConfigCommand::Alter { changes, validate_only: false }.into());
+    let changes = vec![ConfigChange {
+        resource: ConfigResource::Topic("t".to_owned()),
+        is_replacement: true,
+        changes: Vec::new(),
+    }];
+    rig.ask(
+        ConfigCommand::Alter {
+            changes,
+            validate_only: false,
+        }
+        .into(),
+    );
     assert_eq!(rig.image.topic(SOURCE).unwrap().configs.len(), 1);
     assert_eq!(rig.append("t", batch(1, 1)), Err(AppendError::Mirrored));
     for _ in 0..2 {

@@ -15,6 +15,7 @@ use super::{explain, list_events, scrape};
 use crate::access::{Needs, On};
 use crate::answer::Answer;
 use crate::ask::Ask;
+use crate::mirrors::requests as mirrors;
 use crate::security::{acls, audit, roles, tokens, users};
 use crate::topics::CHANGE;
 use crate::{
@@ -139,6 +140,13 @@ pub(super) const ROUTES: &[Route] = &[
     route!(DELETE "/v1/groups/{}" DELETE_GROUP CHANGE, groups::delete),
     route!(POST "/v1/groups/{}/offsets" READ_GROUP CHANGE, groups::moving::move_offsets),
     route!(DELETE "/v1/groups/{}/topics/{}" DELETE_OFFSETS CHANGE, groups::forget_topic),
+    route!(GET "/v1/mirrors" ALTER_CLUSTER &[], now mirrors::list),
+    route!(POST "/v1/mirrors" ALTER_CLUSTER &[], mirrors::create, "CREATE_MIRROR"),
+    route!(GET "/v1/mirrors/{}" ALTER_CLUSTER &[], now mirrors::describe),
+    route!(DELETE "/v1/mirrors/{}" ALTER_CLUSTER &[], mirrors::delete, "DELETE_MIRROR"),
+    route!(POST "/v1/mirrors/{}/verify" ALTER_CLUSTER &[], mirrors::start_verification),
+    route!(POST "/v1/mirrors/{}/accept-gap" ALTER_CLUSTER &[], mirrors::accept_gap, "ACCEPT_MIRROR_GAP"),
+    route!(POST "/v1/mirrors/{}/promote" ALTER_CLUSTER &[], mirrors::promote, "PROMOTE_MIRROR"),
     route!(GET "/v1/me" LOGIN &[], now |ask| Ok(security::me(ask))),
     route!(POST "/v1/session" LOGIN &[], now security::log_in),
     route!(DELETE "/v1/session" LOGIN &[], now security::log_out),

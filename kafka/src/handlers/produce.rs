@@ -335,7 +335,7 @@ fn rejected(error: AppendError) -> Box<Rejected> {
         | AppendError::InternalTopic
         | AppendError::TimedOut
         | AppendError::StoredBytes
-| AppendError::Mirrored
+        | AppendError::Mirrored
         | AppendError::DiskFull => Vec::new(),
     };
     Box::new(Rejected { refusal, records })

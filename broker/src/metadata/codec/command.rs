@@ -77,9 +77,18 @@ const ALTER_QUOTAS: RecordKind = RecordKind {
     kind: 16,
     version: 1,
 };
-const ADOPT_TOPIC: RecordKind = RecordKind { kind: 56, version: 1 };
-const RAISE_EPOCH: RecordKind = RecordKind { kind: 57, version: 1 };
-const RELEASE_TOPICS: RecordKind = RecordKind { kind: 58, version: 1 };
+const ADOPT_TOPIC: RecordKind = RecordKind {
+    kind: 56,
+    version: 1,
+};
+const RAISE_EPOCH: RecordKind = RecordKind {
+    kind: 57,
+    version: 1,
+};
+const RELEASE_TOPICS: RecordKind = RecordKind {
+    kind: 58,
+    version: 1,
+};
 
 /// Encodes a command.
 ///
@@ -230,7 +239,10 @@ fn put_raise(out: &mut Writer, id: &TopicId, epoch: LeaderEpoch) {
 
 fn take_epoch(from: &mut Reader<'_>) -> Result<LeaderEpoch, DecodeError> {
     let value = from.u32()?;
-    LeaderEpoch::from_wire(value.cast_signed()).ok_or(DecodeError::Illegal { what: "leader epoch", value: value.into() })
+    LeaderEpoch::from_wire(value.cast_signed()).ok_or(DecodeError::Illegal {
+        what: "leader epoch",
+        value: value.into(),
+    })
 }
 
 fn take_register(from: &mut Reader<'_>) -> Result<MetadataCommand, DecodeError> {

@@ -73,17 +73,28 @@ fn commands_read_back_as_they_were_written() {
 #[test]
 fn mirror_commands_and_their_images_read_back() {
     let mut mirrored = spec("m", 9, 2);
-    mirrored.configs.push((super::super::mirrors::MARK.to_owned(), "9 old".to_owned()));
+    mirrored
+        .configs
+        .push((super::super::mirrors::MARK.to_owned(), "9 old".to_owned()));
     let mut world = world();
     for command in [
         MetadataCommand::AdoptTopic(Box::new(mirrored), u32::MAX),
-        MetadataCommand::RaiseEpoch(id(9), model::offset::LeaderEpoch::new(i32::MAX.cast_unsigned())),
+        MetadataCommand::RaiseEpoch(
+            id(9),
+            model::offset::LeaderEpoch::new(i32::MAX.cast_unsigned()),
+        ),
         MetadataCommand::ReleaseTopics(vec![id(9)]),
     ] {
         drop(world.apply(&command));
-        assert_eq!(decode_command(&encode_command(&command).unwrap()), Ok(Some(command)));
+        assert_eq!(
+            decode_command(&encode_command(&command).unwrap()),
+            Ok(Some(command))
+        );
         let read = decode_image(&encode_image(&world.image)).unwrap();
-        assert_eq!(read.topic(id(9)).unwrap(), world.image.topic(id(9)).unwrap());
+        assert_eq!(
+            read.topic(id(9)).unwrap(),
+            world.image.topic(id(9)).unwrap()
+        );
     }
 }
 

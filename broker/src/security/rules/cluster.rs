@@ -24,7 +24,7 @@ pub(super) fn cluster(judge: &mut Judge<'_>, command: &ClusterCommand) -> Ruling
     match command {
         ClusterCommand::Quorum => needs(judge, Describe, Cluster),
         ClusterCommand::Telemetry(_) => Ok(Review::None),
-ClusterCommand::Mirror(_) => broker_only(judge),
+        ClusterCommand::Mirror(_) => broker_only(judge),
     }
 }
 
