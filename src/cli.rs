@@ -21,6 +21,7 @@ pub(crate) mod doctor;
 pub(crate) mod explore;
 pub(crate) mod format;
 pub(crate) mod group;
+mod health;
 pub(crate) mod http;
 mod init;
 pub(crate) mod manual;
@@ -111,6 +112,8 @@ enum Verb {
     Restore(restore::Restore),
     /// Check this machine: kernel, io_uring, memlock, O_DIRECT, flush latency.
     Doctor(doctor::Doctor),
+    /// Ask a broker whether it is ready for clients; the exit code is 0 if it is.
+    Health(health::Health),
     /// List configuration keys, show a broker's configuration, or check a file.
     #[command(subcommand)]
     Config(configuration::Verb),
@@ -200,6 +203,7 @@ fn carry_out(cli: &Cli) -> Result<(), Failure> {
         Verb::Backup(verb) => backup::run(verb),
         Verb::Restore(args) => restore::run(args),
         Verb::Doctor(args) => doctor::run(args),
+        Verb::Health(args) => health::run(args),
         Verb::Config(verb) => configuration::run(verb),
         Verb::Search(args) => search::run(args),
         Verb::Top(args) => top::run(args),

@@ -6,6 +6,7 @@
 //! Invariants: every key has a type, a default and a sentence; `docs/configuration.md` is made from the table.
 //! Source: docs/design/interface.md#conventions, docs/design/interface.md#conventions.
 
+mod container;
 pub(crate) mod discovery;
 mod endpoint;
 mod environment;
@@ -230,6 +231,9 @@ impl Settings {
         })?;
         let name = keys::of_listener(name).map_or(key.name, |_| name);
         self.values.insert(name.to_owned(), (value, origin));
+        if name == container::KEY {
+            self.follow_container();
+        }
         Ok(())
     }
 

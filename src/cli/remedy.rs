@@ -27,13 +27,14 @@ const ROWS: &[Row] = &[
     (
         &[Errno::ACCESS, Errno::PERM],
         Kind::Denied,
-        "give {dir} to the user that runs this (mkdir -p {dir}; chown -R USER {dir}), or name another with --data-dir DIR",
+        "give {dir} to the user that runs this (mkdir -p {dir}; chown -R USER {dir}), or name another with --data-dir DIR; \
+         for the container image, run `chown -R 65532` on the mounted folder of the host",
     ),
     (
         &[Errno::ROFS],
         Kind::Failed,
         "the file system is mounted read-only: mount it for writing (after an error `dmesg` says why it is not), or give a \
-         directory elsewhere with --data-dir DIR",
+         directory elsewhere with --data-dir DIR; a systemd unit needs ReadWritePaths={dir}",
     ),
     (
         &[Errno::NOTDIR],

@@ -412,6 +412,13 @@ pub(crate) const KEYS: &[Key] = &[
         "File that receives the bound addresses as JSON once the broker serves.",
     ),
     key(
+        "container",
+        ValueKind::Switch,
+        "false",
+        None,
+        "Use the defaults of the container image, which sets this key: both ports on 0.0.0.0, and data in the volume /var/lib/rapidmq.",
+    ),
+    key(
         "rack",
         ValueKind::Text,
         "",

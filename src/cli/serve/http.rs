@@ -59,7 +59,7 @@ pub(super) fn check(config: &ServeConfig, settings: &Settings) -> Result<(), Fai
     );
     Err(Failure::new(Kind::Usage, what)
         .why(lack)
-        .fix("add --tls-certificate FILE and --login; or leave it on 127.0.0.1; or say --insecure on a trusted network"))
+        .fix("add --tls-certificate FILE and --login; or leave it on 127.0.0.1; or say --insecure (the key http-insecure) on a trusted network"))
 }
 
 /// Lets a second development broker start without configuring this port.

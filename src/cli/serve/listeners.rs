@@ -15,6 +15,12 @@ use crate::boot::listeners::{Listener, Login};
 const LISTENERS_MAX: usize = 8;
 /// The name of the listener that `kafka-listen` stands for.
 const MAIN: &str = "kafka";
+/// The remedy for a first `docker run`, where flags alone would not be enough.
+const FIRST_CONTAINER: &str = "for clients on this machine only, without TLS and logins:
+    docker run -p 127.0.0.1:9092:9092 -p 127.0.0.1:9494:9494 -v rapidmq:/var/lib/rapidmq rapidmq serve --insecure --kafka-advertise localhost
+  or with TLS and logins, where NAME is the name by which clients reach this machine:
+    docker run --rm -v rapidmq:/var/lib/rapidmq rapidmq certs dev --host NAME
+    docker run -p 9092:9092 -p 9494:9494 -v rapidmq:/var/lib/rapidmq rapidmq serve --tls certs --login --kafka-advertise NAME";
 
 /// At least one listener: the main one first, then the others by name.
 ///
@@ -112,6 +118,12 @@ fn check(settings: &Settings, listener: &Listener) -> Result<(), Failure> {
     let Some(lack) = listener.lack().filter(|_| !settings.is_on("insecure")) else {
         return Ok(());
     };
+    let failure = refuse(&format!("has {lack}"))
+        .why("other machines reach this address, so strangers could read or change the data");
+    if settings.is_in_container() && name == MAIN && settings.optional("tls.certificate").is_none()
+    {
+        return Err(failure.fix(FIRST_CONTAINER));
+    }
     let mut flags = Vec::new();
     let mut first = "";
     if settings.optional("tls.certificate").is_none() {
@@ -126,10 +138,8 @@ fn check(settings: &Settings, listener: &Listener) -> Result<(), Failure> {
         (Login::None, Some(_)) => flags.push(format!("--set listener.{name}.login=sasl")),
         _ => {}
     }
-    Err(refuse(&format!("has {lack}"))
-        .why("other machines reach this address, so strangers could read or change the data")
-        .fix(format!(
-            "{first}add `{}`; or add --insecure if you trust the whole network",
-            flags.join(" ")
-        )))
+    Err(failure.fix(format!(
+        "{first}add `{}`; or add --insecure if you trust the whole network",
+        flags.join(" ")
+    )))
 }
