@@ -96,6 +96,7 @@ def test_a_documented_command_works_beside_a_broker(request, words):
     def run(*args):
         command = running.network.inside(program, *args)
         home = {**os.environ, "HOME": str(running.home), "XDG_CONFIG_HOME": ""}
+        home.pop("RAPIDMQ_HTTP_LISTEN", None)  # The broker in this network has the default port.
         return subprocess.run(command, cwd=running.home, env=home, capture_output=True, text=True, timeout=120)
 
     done = run(*args)
