@@ -378,6 +378,20 @@ def test_backups_and_topics_are_chosen_by_name_time_and_pattern(broker, tmp_path
     assert [path.name for path in (tmp_path / "rapidmq-backups").rglob("*") if path.is_file()] == ["lock"]
 
 
+def test_a_deleted_topic_returns_through_a_mirror_and_a_mirrored_topic_is_restored_writable(broker):
+    filled(broker, "t")
+    expected = read(broker, "t")
+    back_up(broker.http)
+    run("topic", "delete", "t", "-b", broker.address)
+    with restored("--topics", "t") as scratch:
+        run("mirror", "create", "back", "--from", f"kafka://{scratch.address}", "--topics", "t", "--http", broker.http)
+        wait_until("the topic is back", lambda: "t" in topics(broker) and read(broker, "t") == expected, 60, 0.1)
+        back_up(broker.http)
+    with restored() as new:
+        write(new, "t", some(1))
+        assert read(new, "t")[:-1] == expected
+
+
 def test_a_backup_needs_rights_is_audited_and_brings_users_rights_and_quotas_back(tmp_path):
     def access(broker):
         return [broker.admin(noun, "list") for noun in ("user", "acl", "quota")]

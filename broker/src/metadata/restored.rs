@@ -11,7 +11,7 @@ use api::audit::AUDIT_TOPIC;
 use model::ids::TopicId;
 use model::offset::LeaderEpoch;
 
-use super::{Image, TopicState};
+use super::{Image, TopicState, mirrors};
 
 /// Producer ids that are skipped at least: more than a node hands out between a backup and its loss.
 const PRODUCER_IDS_SKIPPED_MIN: u64 = 1 << 32;
@@ -55,6 +55,8 @@ impl Image {
 
 fn restored_topic(saved: &TopicState, restoring: &Restoring) -> TopicState {
     let mut topic = saved.clone();
+    // A backup has no mirrors, so nothing else would open the topic for writers.
+    topic.configs.remove(mirrors::MARK);
     for partition in &mut topic.partitions {
         let next = (partition.leader_epoch.get() + 1).next_multiple_of(EPOCH_STEP);
         partition.leader_epoch = LeaderEpoch::new(next.min(i32::MAX.cast_unsigned()));
