@@ -3,7 +3,7 @@
 //! Owns: the verbs and their output.
 //! Never: copies a record; the broker does, and continues after the verb has ended.
 //! Invariants: `status` and `verify` exit with 1 if they find a problem.
-//! Source: docs/migration.md.
+//! Source: docs/migration.md#try-it.
 
 mod describe;
 mod fetch;

@@ -3,7 +3,7 @@
 //! Owns: creating, showing, verifying, promoting and deleting a mirror.
 //! Never: deletes a topic; stores a definition that the source has refused.
 //! Invariants: changes take turns, and each runs to its end even if its client leaves.
-//! Source: docs/migration.md#switch-over; docs/http.md.
+//! Source: docs/migration.md#switch-over.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
