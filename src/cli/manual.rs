@@ -56,7 +56,7 @@ fn write(command: &clap::Command, name: &str, folder: &Path) -> Result<(), Failu
     fs::write(folder.join(format!("{name}.1")), page)?;
     let verbs = command
         .get_subcommands()
-        .filter(|verb| verb.get_name() != "help");
+        .filter(|verb| verb.get_name() != "help" && !verb.is_hide_set());
     for verb in verbs {
         write(verb, &format!("{name}-{}", verb.get_name()), folder)?;
     }
