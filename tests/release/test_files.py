@@ -60,7 +60,8 @@ def test_program_and_symbols_hold_no_path_of_this_machine(program, tmp_path):
 
 @compiled
 def test_the_symbols_are_separate_and_give_line_numbers(program):
-    assert not re.search(r"\.symtab|\.debug_", run("readelf", "--wide", "--sections", program))
+    # .debug_gdb_scripts is loaded with the program, and only names a script for gdb.
+    assert not re.search(r"\.symtab|\.debug_(?!gdb_scripts)", run("readelf", "--wide", "--sections", program))
     assert len({re.search(r"Build ID: \w+", run("readelf", "--notes", path))[0] for path in (program, f"{program}.debug")}) == 1
     address = re.search(r"(?m)^(\w+) [tT] rapidmq::main\b", run("nm", "--demangle", f"{program}.debug"))[1]
     assert re.match(r"/usr/src/rapidmq/src/main\.rs:\d+", run("addr2line", "--exe", program, address))
