@@ -384,7 +384,7 @@ def test_a_deleted_topic_returns_through_a_mirror_and_a_mirrored_topic_is_restor
     back_up(broker.http)
     run("topic", "delete", "t", "-b", broker.address)
     with restored("--topics", "t") as scratch:
-        run("mirror", "create", "back", "--from", f"kafka://{scratch.address}", "--topics", "t", "--http", broker.http)
+        run("mirror", "create", "back", "--from", f"kafka://{scratch.address}", "--topics", "t", "--without", "rights", "--http", broker.http)
         wait_until("the topic is back", lambda: "t" in topics(broker) and read(broker, "t") == expected, 60, 0.1)
         back_up(broker.http)
     with restored() as new:
