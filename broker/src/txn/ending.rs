@@ -182,7 +182,11 @@ impl Transactions {
             return;
         };
         let timers = &mut self.desk.timers;
-        if timers.has_passed(&mut transaction.retry, wake_up, now.instant) {
+        let is_due = timers.has_passed(&mut transaction.retry, wake_up, now.instant);
+        // Until `mark` has run, an empty `unmarked` does not mean that the markers are written.
+        let awaits_mark =
+            !transaction.is_settled() || self.held.as_ref().is_some_and(|held| held.contains(id));
+        if is_due && !awaits_mark {
             self.request_markers(id);
             self.complete(now, id);
         }
@@ -282,7 +286,7 @@ impl Transactions {
         transaction.not_written(write);
         transaction.arm_after(PATIENCE, &mut self.desk, now, &self.config);
         if transaction.stored.outcome().is_some() {
-            // All markers are written, but the completion record is not.
+            // The refused record may be the completion, which no request would write again.
             let due = now.instant.after(PATIENCE);
             let key = || TimerKey::Retry(id.clone());
             self.desk.timers.set(&mut transaction.retry, due, key);

@@ -185,6 +185,31 @@ fn an_end_that_cannot_be_written_down_is_written_later() {
 }
 
 #[test]
+fn a_refused_earlier_write_completes_no_transaction_before_its_markers() {
+    for is_held_by_backup in [false, true] {
+        let mut bench = Bench::new();
+        let me = identity(100, 0);
+        bench.ask(begin(None));
+        bench.ask(add(me, &[part("orders", 0)]));
+        bench.disk = Disk::Stalls;
+        bench.send(add(me, &[part("bills", 0)]));
+        bench.send(end(Explicit, me, Wanted::Commit));
+        let (earlier, _) = bench.held.remove(0);
+        bench.host.handle_not_written(bench.now, earlier);
+        if is_held_by_backup {
+            bench.host.guest_mut().hold_markers();
+            bench.release();
+        }
+        bench.pass(Duration::from_secs(2));
+        bench.host.guest_mut().release_markers(bench.now);
+        bench.release();
+        assert_eq!(bench.markings.len(), 2);
+        bench.mark_all();
+        assert_eq!(bench.view().listing.state, TransactionState::CompleteCommit);
+    }
+}
+
+#[test]
 fn thousands_of_partitions_join_with_a_few_records() {
     let mut bench = Bench::new();
     let me = identity(100, 0);
