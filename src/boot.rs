@@ -307,8 +307,7 @@ fn broker_config(config: &ServeConfig, directory: &Directory) -> Result<BrokerCo
     let mut broker = config.broker.clone();
     broker.cluster_id = directory.cluster_id();
     if broker.access.is_enforced {
-        let own = config.data_dir.join(audit_key::FILE);
-        let key = audit_key::open(config.audit_key.as_ref().unwrap_or(&own));
+        let key = audit_key::open(&audit_key::path(config));
         broker.audit.key = Some(Arc::new(key.map_err(system("key of the audit log"))?));
     }
     Ok(broker)
@@ -332,6 +331,7 @@ fn start(
     let shards = directory.shards();
     let rings = driver::open_rings(config.driver, shards)?;
     let driver = rings.driver();
+    let missing_key = Some(audit_key::path(config)).filter(|path| !path.exists());
     let broker = Arc::new(broker_config(config, directory)?);
     state.begin("recovers the cores", shards);
     let recovered = recovery::recover_all(&config.data_dir, shards, &|| state.finish_part())?;
@@ -358,6 +358,7 @@ fn start(
         on_image: on_image(config, Arc::clone(&state)),
         on_fatal: Arc::new(end_process),
     })?;
+    warn_of_lost_security(config, &image, missing_key);
     state.begin("starts the cores", 0);
     let mut cores = shards::start(StartConfig {
         cores: cores(config, &broker, &control, &image, recovered)?,
@@ -395,6 +396,19 @@ fn start(
         driver,
     };
     Ok((Broker { control, cores }, serving))
+}
+
+/// A forgotten `-c` or an incomplete restore must not go unnoticed.
+fn warn_of_lost_security(config: &ServeConfig, image: &Image, missing_key: Option<PathBuf>) {
+    // Only a broker that enforces rights signs an audit log.
+    let was_secured = image.audit_head(config.broker.broker).is_some();
+    if was_secured && !config.broker.access.is_enforced {
+        tracing::warn!(
+            "this data directory was served with logins, and now every client may do everything; start with its configuration file (-c FILE) or with --login"
+        );
+    } else if was_secured && let Some(path) = missing_key {
+        tracing::warn!(file = %path.display(), "the key of the audit log was missing; the log goes on with a new key and no longer verifies as a whole");
+    }
 }
 
 /// Reports unprotected listeners, and starts to watch the certificates of the others.

@@ -225,7 +225,7 @@ fn read(file: &PathBuf) -> Result<Vec<u8>, Failure> {
     let text = std::fs::read(file).map(|text| model::text::without_bom(&text).to_vec());
     text.map_err(|error| {
         Failure::new(Kind::Usage, format!("{} cannot be read", file.display()))
-            .why(error.to_string())
+            .why(error.to_string()).fix("check the path and its permissions; it comes from a flag, a variable or the context")
     })
 }
 
@@ -345,7 +345,13 @@ impl Credentials {
 #[derive(Debug, Args)]
 pub(crate) struct Remote {
     /// Broker addresses, comma separated; defaults to the context's, or 127.0.0.1:9092.
-    #[arg(short = 'b', long, env = "RAPIDMQ_BOOTSTRAP", value_name = "HOST:PORT")]
+    #[arg(
+        short = 'b',
+        long,
+        alias = "bootstrap-server",
+        env = "RAPIDMQ_BOOTSTRAP",
+        value_name = "HOST:PORT"
+    )]
     bootstrap: Option<String>,
     #[command(flatten)]
     credentials: Credentials,

@@ -93,7 +93,7 @@ impl Settings {
     pub(crate) fn read_text(&mut self, text: &str, shown: &str) -> Result<(), Failure> {
         let table = text.parse::<toml::Table>().map_err(|error| {
             Failure::new(Kind::Usage, format!("{shown} is not valid TOML")).why(error.to_string().trim_end())
-.fix("write each key once, as key = \"value\"; sizes, durations and addresses need the quotes")
+.fix("write each key once, as key = \"value\"; sizes, durations and addresses need the quotes. docs/configuration.md has our names for the keys of Kafka")
         })?;
         for (name, value) in value::flatten(&table) {
             self.set_from_file(&name, value)

@@ -109,6 +109,7 @@ spec:
           env:
             # For client commands under `kubectl exec`.
             - { name: RAPIDMQ_BOOTSTRAP, value: "rapidmq-0.rapidmq-headless.rapidmq.svc.cluster.local:9092" }
+            - { name: RAPIDMQ_HTTP, value: "127.0.0.1:9494" }
             - { name: RAPIDMQ_AUTHORITY, value: /etc/rapidmq/tls/ca.crt }
             - { name: RAPIDMQ_USER, value: admin }
             - { name: RAPIDMQ_PASSWORD_FILE, value: /etc/rapidmq/admin/password }

@@ -8,14 +8,23 @@
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crypto::signature::SigningKey;
 
+use super::ServeConfig;
 use crate::secrets;
 
 /// Its name in the data directory, unless `audit.key` names another file.
 pub(super) const FILE: &str = "audit-key";
+
+/// The file of the key.
+pub(super) fn path(config: &ServeConfig) -> PathBuf {
+    config
+        .audit_key
+        .clone()
+        .unwrap_or_else(|| config.data_dir.join(FILE))
+}
 
 /// Reads the key, or makes it at the first start.
 ///

@@ -27,7 +27,7 @@ const DAMAGE_FIX: &str = "use another backup; `rapidmq backup create NAME --full
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
     /// Save a running broker, or some of its topics. Only new records are copied.
-    Create(create::Create),
+    Create(Box<create::Create>),
     /// List the backups in a folder, oldest first.
     #[command(alias = "ls")]
     List(Several),

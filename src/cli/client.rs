@@ -305,6 +305,9 @@ impl Connection {
         self.stream
             .read_exact(&mut prefix)
             .map_err(|error| self.lost(&error))?;
+        if &prefix == b"HTTP" {
+            return Err(self.garbage("an HTTP response"));
+        }
         let len = usize::try_from(i32::from_be_bytes(prefix)).unwrap_or(usize::MAX);
         if !(4..=RESPONSE_BYTES_MAX).contains(&len) {
             return Err(self.garbage(&format!("a response of {len} bytes")));
@@ -329,13 +332,16 @@ impl Connection {
 
     fn lost(&self, error: &io::Error) -> Failure {
         let failure = Failure::from(io::Error::from(error.kind()));
-        let what = format!("the connection to {} failed: {error}", self.address);
+        let what = match error.kind() {
+            io::ErrorKind::UnexpectedEof => format!("{} closed the connection", self.address),
+            _ => format!("the connection to {} failed: {error}", self.address),
+        };
         if tls::is_certificate_refused(error) {
             return Failure::new(Kind::Denied, what)
                 .fix("show a valid client certificate with --identity FILE; the broker's log says why it refused");
         }
         Failure::new(failure.kind(), what)
-            .fix("check that the broker runs: rapidmq doctor; its log says why it closed. One that wants a login takes --as NAME and --password-file FILE")
+            .fix("check that the broker runs: rapidmq health; its log says why it closed. One that wants a login takes --as NAME and --password-file FILE")
     }
 
     fn garbage(&self, what: &str) -> Failure {

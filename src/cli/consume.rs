@@ -22,8 +22,17 @@ pub(crate) struct Consume {
     /// Topic.
     topic: String,
     /// Where to begin: start, end, 42, -10, +5, @-2h, @2026-11-20T10:00.
-    #[arg(short, long, default_value = "end", allow_hyphen_values = true)]
+    #[arg(
+        short,
+        long,
+        alias = "from",
+        default_value = "end",
+        allow_hyphen_values = true
+    )]
     offset: String,
+    /// The same as -o start.
+    #[arg(long, conflicts_with = "offset")]
+    from_beginning: bool,
     /// Stop after this many records.
     #[arg(short, long)]
     number: Option<u64>,
@@ -48,7 +57,17 @@ pub(crate) struct Consume {
 /// # Errors
 /// The broker refused the request or cannot be reached.
 pub(crate) fn run(args: &Consume) -> Result<(), Failure> {
-    let from = position(&args.offset)?;
+    let offset = if args.from_beginning {
+        "start"
+    } else {
+        &args.offset
+    };
+    if args.exit && offset == "end" {
+        output::remark(
+            "note: reading begins and stops at the end; add -o start for the stored records",
+        );
+    }
+    let from = position(offset)?;
     let format = RecordFormat::parse(&args.format)?;
     let mut cluster = args.remote.open()?;
     let topic = cluster.topic(&args.topic, Creates::Nothing)?;

@@ -51,7 +51,7 @@ pub(crate) struct Add {
     /// Addresses of its brokers, comma separated.
     #[arg(short = 'b', long, value_name = "HOST:PORT", default_value = KAFKA)]
     bootstrap: String,
-    /// Its HTTP address; defaults to port 9494 of its first broker.
+    /// Its HTTP address; defaults to port 9494 of its first broker, if that has port 9092.
     #[arg(long, value_name = "URL")]
     http: Option<String>,
     /// Certificate authority of its brokers (PEM); enables TLS.
@@ -261,10 +261,12 @@ impl Chosen {
 }
 
 /// The default must not be this machine: it would be sent the password of the other cluster.
-fn http_of(bootstrap: &str) -> String {
+/// A broker on another Kafka port often has a neighbour on 9494, so its address is left empty instead of guessed.
+pub(super) fn http_of(bootstrap: &str) -> String {
     let first = bootstrap.split(',').next().unwrap_or_default().trim();
-    let host = first.rsplit_once(':').map_or(first, |(host, _)| host);
-    format!("http://{host}:9494")
+    let host = first.strip_suffix(":9092");
+    host.map(|host| format!("http://{host}:9494"))
+        .unwrap_or_default()
 }
 
 /// Contexts are used from other folders than this one.

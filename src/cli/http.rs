@@ -32,6 +32,9 @@ pub(crate) struct Asked {
     /// The broker's HTTP address; defaults to the context's.
     #[arg(long, env = "RAPIDMQ_HTTP", value_name = "URL")]
     http: Option<String>,
+    /// Only read so that all verbs of one shell mean the same broker.
+    #[arg(long, env = "RAPIDMQ_BOOTSTRAP", hide = true)]
+    bootstrap: Option<String>,
     #[command(flatten)]
     credentials: Credentials,
     /// Context to use for this command.
@@ -58,14 +61,23 @@ impl Asked {
     pub(crate) fn open(&self) -> Result<Http, Failure> {
         let chosen = Chosen::of(self.context.as_deref())?;
         // An address on the command line gets none of a context's credentials.
-        let known = self.http.is_none().then_some(&chosen.context);
+        let given = self
+            .http
+            .clone()
+            .or_else(|| self.bootstrap.as_deref().map(super::context::http_of));
+        let known = given.is_none().then_some(&chosen.context);
         let access = self.credentials.access(("rapidmq-cli", PATIENCE), known)?;
         let authority = self
             .credentials
             .authority
             .as_ref()
             .or(known.and_then(|known| known.authority.as_ref()));
-        let address = self.http.as_ref().unwrap_or(&chosen.context.http);
+        let address = given.as_ref().unwrap_or(&chosen.context.http);
+        if address.is_empty() {
+            return Err(Failure::new(Kind::Usage, "the broker's HTTP address is not known")
+                .why("the context or RAPIDMQ_BOOTSTRAP names only a Kafka port, and not the default one")
+                .fix("add --http HOST:PORT, here or to the context"));
+        }
         let (scheme, place) = address.split_once("://").unwrap_or(("http", address));
         let scheme = if authority.is_some() { "https" } else { scheme };
         let address = format!("{scheme}://{}", place.trim_end_matches('/'));

@@ -186,7 +186,7 @@ fn create(args: &Create) -> Result<(), Failure> {
         .collect();
     let body = json!({
         "name": args.named.name,
-        "from": args.from,
+        "from": if args.from.contains("://") { args.from.clone() } else { format!("kafka://{}", args.from) },
         "topics": args.topics,
         "without": args.without,
         "configs": configs,

@@ -29,6 +29,7 @@ pub(crate) struct Produce {
     /// Topic; created if the broker allows it.
     topic: String,
     /// Values, one record each; lines of standard input if none is given.
+    #[arg(allow_negative_numbers = true)]
     values: Vec<String>,
     /// Key of every record.
     #[arg(short, long)]
@@ -146,7 +147,14 @@ impl<'a> Writer<'a> {
             }
         };
         let mut cluster = args.remote.open()?;
-        let topic = cluster.topic(&args.topic, Creates::Missing)?;
+        let topic = match cluster.topic(&args.topic, Creates::Nothing) {
+            Err(failure) if failure.kind() == Kind::NotFound => {
+                let topic = cluster.topic(&args.topic, Creates::Missing)?;
+                output::remark(&format!("created the topic {}", args.topic));
+                topic
+            }
+            found => found?,
+        };
         Ok(Self {
             args,
             cluster,

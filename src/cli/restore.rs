@@ -107,7 +107,7 @@ pub(crate) fn run(args: &Restore) -> Result<(), Failure> {
     let flag = (broker != BrokerConfig::default().broker.get())
         .then(|| format!(" --set broker-id={broker}"));
     output::remark(&format!(
-        "restored; start it with the old node's configuration: rapidmq serve --data-dir {}{}",
+        "restored; start it with the old node's configuration: rapidmq serve -c FILE --data-dir {}{}",
         args.data_dir.display(),
         flag.unwrap_or_default()
     ));
@@ -215,7 +215,7 @@ fn show_plan(args: &Restore, found: &Found, backup: &Backup, image: &Image) -> R
     }
     if image.topic_by_name(AUDIT_TOPIC).is_some() {
         output::remark(
-            "note: no backup has the file audit-key; copy it into the directory before the first start",
+            "note: no backup has the file audit-key; copy it into the directory before the first start. If the password of admin is lost, create the file reset-admin there",
         );
     }
     shown

@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::failure::{Failure, Kind};
 use super::output::{self, Listing};
-use super::{Remote, acl};
+use super::{Remote, acl, user};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
@@ -77,6 +77,11 @@ pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
         Verb::Grant { to, grant } => {
             grant.check_role()?;
             acl::add(&grant.remote, &grant.acls(acl::user(to))?)?;
+            if user::is_unknown(&mut grant.remote.open()?, acl::user(to)) {
+                output::remark(&format!(
+                    "note: no user {to} has a password; check the name, unless it logs in another way"
+                ));
+            }
             if grant.role == "consumer" && grant.groups.is_empty() && !grant.topics.is_empty() {
                 output::remark(
                     "to read in a consumer group the user also needs that group: --groups NAMES",

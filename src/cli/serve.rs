@@ -129,6 +129,8 @@ pub(crate) fn serve(args: &Serve) -> Result<(), Failure> {
     let mut settings = Settings::defaults();
     if let Some(path) = &args.config {
         settings.read_file(path)?;
+    } else if Path::new("rapidmq.toml").exists() {
+        tracing::warn!("rapidmq.toml in this folder is not read; add -c rapidmq.toml to use it");
     }
     settings.read_environment(std::env::vars_os())?;
     args.flags.apply(&mut settings)?;

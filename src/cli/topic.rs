@@ -53,7 +53,7 @@ pub(crate) struct Create {
     #[arg(short, long)]
     partitions: Option<i32>,
     /// Replication factor; the broker's default if not given.
-    #[arg(short, long)]
+    #[arg(short, long, alias = "replication-factor")]
     replicas: Option<i16>,
     /// Config override, repeatable.
     #[arg(short, long = "config", value_name = "KEY=VALUE")]
@@ -93,7 +93,7 @@ pub(crate) struct Alter {
     #[arg(short, long)]
     partitions: Option<i32>,
     /// Set a config, repeatable.
-    #[arg(short = 'c', long = "set", value_name = "KEY=VALUE")]
+    #[arg(short = 'c', long = "set", alias = "config", value_name = "KEY=VALUE")]
     set: Vec<String>,
     /// Return a config to its default, repeatable.
     #[arg(long = "unset", value_name = "KEY")]

@@ -20,7 +20,7 @@ use kafka_wire_core::StrBytes;
 use serde_json::json;
 
 use super::client::Cluster;
-use super::failure::Failure;
+use super::failure::{Failure, Kind};
 use super::output::{self, Listing};
 use super::{Remote, password_in, wire_error};
 use crate::secrets;
@@ -98,21 +98,38 @@ fn create(args: &Create) -> Result<(), Failure> {
         Some(upsertion)
     });
     let mut cluster = args.remote.open()?;
+    let existed = !is_unknown(&mut cluster, &args.name);
     for upsertion in upsertions {
         let mut request = AlterUserScramCredentialsRequest::default();
         request.upsertions = vec![upsertion];
         alter(&mut cluster, &request, &args.name)?;
     }
-    match chosen {
-        Some(_) => output::line(&format!("{} can log in", args.name)),
-        None => output::line(&format!(
-            "{} can log in with this password, which is shown only now:\n{password}",
-            args.name
-        )),
+    let result = match existed {
+        true => format!("the password of {} is replaced", args.name),
+        false => format!("{} can log in", args.name),
+    };
+    if chosen.is_some() {
+        return output::line(&result);
     }
+    // Standard output alone is a password file.
+    output::remark(&format!("{result}; this password is shown only now:"));
+    output::line(&password)
+}
+
+/// Whether the broker says that this name has no password.
+pub(super) fn is_unknown(cluster: &mut Cluster, name: &str) -> bool {
+    users(cluster, Some(name)).is_err_and(|failure| failure.kind() == Kind::NotFound)
 }
 
 fn delete(args: &Delete) -> Result<(), Failure> {
+    let login = args.remote.access(std::time::Duration::ZERO)?.login;
+    if login.is_some_and(|login| login.user == args.name) {
+        return Err(
+            Failure::new(Kind::Usage, format!("{} is not deleted", args.name))
+                .why("you are logged in as this user, who may be the last admin")
+                .fix("log in as another admin"),
+        );
+    }
     args.remote
         .confirm("deletes a user", (&args.name, args.yes))?;
     let mut cluster = args.remote.open()?;

@@ -114,7 +114,7 @@ def test_the_command_line_logs_in_and_keeps_users(certificates, guarded, tmp_pat
     made = guarded.cli("user", "create", "bert", *admin)
     assert made.returncode == 0, made.stderr
     secret = tmp_path / "bert"
-    secret.write_text(made.stdout.splitlines()[1] + "\n")
+    secret.write_text(made.stdout)
     bert = [*authority, "--as", "bert", "--password-file", str(secret)]
     assert guarded.cli("role", "grant", "admin", "--to", "bert", "--topics", "letters", *admin).returncode == 0
     assert guarded.cli("produce", "letters", "hello", *bert).returncode == 0

@@ -267,7 +267,7 @@ def test_the_password_file_goes_with_its_password_and_an_operator_gets_back_in(t
         decoy, real = (Login(broker).challenge(name)[1:] for name in ("nobody", "admin"))
         assert (len(decoy[0]), decoy[1]) == (len(real[0]), real[1])
         admin(broker, None, "user", "create", "anna")
-        (tmp_path / "lost").write_text(admin(broker, None, "user", "create", "admin").splitlines()[1])
+        (tmp_path / "lost").write_text(admin(broker, None, "user", "create", "admin"))
         wait_until("the file goes", lambda: not (broker.data / "admin-password").exists())
         (broker.data / "reset-admin").touch()
         broker.kill()

@@ -46,7 +46,8 @@ enum Relation {
 }
 
 /// The longer ones first: `>=` begins with `>`.
-const RELATIONS: [(&str, Relation); 7] = [
+const RELATIONS: [(&str, Relation); 8] = [
+    ("==", Relation::Equal),
     ("!=", Relation::Different),
     (">=", Relation::AtLeast),
     ("<=", Relation::AtMost),
@@ -68,8 +69,27 @@ impl Filter {
                 format!("the filter has {length} characters, the limit is {FILTER_LETTERS_MAX}");
             return Err(Problem::new(BAD_PARAMETER, detail));
         }
-        let conditions = words(text).into_iter().map(|word| condition(&word));
-        Ok(Self(conditions.collect()))
+        let words = words(text);
+        let is_field = |word: &str| word.trim_start_matches('-').starts_with("value.");
+        let is_sign = |word: &str| RELATIONS.iter().any(|(sign, _)| *sign == word);
+        let (mut rest, mut conditions) = (words.as_slice(), Vec::new());
+        // People write comparisons as in SQL. Taken as text to search for, these would silently match nothing.
+        loop {
+            rest = match rest {
+                [] => return Ok(Self(conditions)),
+                [field, sign, value, rest @ ..] if is_field(field) && is_sign(sign) => {
+                    conditions.push(condition(&format!("{field}{sign}{value}")));
+                    rest
+                }
+                [word, rest @ ..] => {
+                    let is_joint = word.eq_ignore_ascii_case("and")
+                        && !conditions.is_empty()
+                        && !rest.is_empty();
+                    conditions.extend((!is_joint).then(|| condition(word)));
+                    rest
+                }
+            };
+        }
     }
 
     /// Whether all conditions hold.

@@ -52,6 +52,7 @@ spec:
           env:
             # For client commands under `kubectl exec`.
             - { name: RAPIDMQ_BOOTSTRAP, value: "{{ include "rapidmq.podHost" . }}:9092" }
+            - { name: RAPIDMQ_HTTP, value: "127.0.0.1:9494" }
             {{- if $hasTls }}
             - { name: RAPIDMQ_AUTHORITY, value: /etc/rapidmq/tls/ca.crt }
             {{- end }}
