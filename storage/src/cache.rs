@@ -34,7 +34,7 @@ pub(crate) struct CachedBatch {
     pub(crate) max_timestamp: i64,
     /// Index into the block's pieces.
     pub(crate) piece: usize,
-    /// The range in that piece. It is empty for a batch without records, which readers skip.
+    /// The range in that piece. It is empty for a batch without records that readers skip.
     pub(crate) start: usize,
     pub(crate) end: usize,
 }

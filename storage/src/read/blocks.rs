@@ -157,7 +157,8 @@ impl BlockReads {
         sources.segments.end_file_use(sources.shared, file);
         // The segment may have been removed during the read.
         if let Some(segment) = sources.shared.logs.segment(read.at) {
-            let verified = verify_block(bytes, &segment.uid, &read.block);
+            let log_end = sources.shared.logs.live(read.at.log).log_end;
+            let verified = verify_block(bytes, &segment.uid, &read.block, log_end);
             if verified.holes.is_empty() || read.is_retry {
                 read.deliver(sources.shared, sources.now, verified);
             } else {

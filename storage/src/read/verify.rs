@@ -25,7 +25,12 @@ pub(crate) struct VerifiedBlock {
 }
 
 /// Splits a block into verified groups and holes.
-pub(crate) fn verify_block(bytes: &Bytes, uid: &Uid, block: &IndexBlock) -> VerifiedBlock {
+pub(crate) fn verify_block(
+    bytes: &Bytes,
+    uid: &Uid,
+    block: &IndexBlock,
+    log_end: Offset,
+) -> VerifiedBlock {
     let mut verified = VerifiedBlock::default();
     let mut run = CachedBlock::default();
     let (mut at, mut next) = (0, block.base);
@@ -47,7 +52,7 @@ pub(crate) fn verify_block(bytes: &Bytes, uid: &Uid, block: &IndexBlock) -> Veri
                 }
                 let start = at + GROUP_HEADER_BYTES;
                 let payload = bytes.slice(start..start + group.payload.len());
-                push_group(&mut run, payload);
+                push_group(&mut run, payload, log_end);
                 next = group.header.last.next();
                 at += group.len;
             }
@@ -117,7 +122,7 @@ fn has_dense_batches(group: &SegmentGroup<'_>) -> bool {
 }
 
 /// Adds the batches of a verified payload.
-fn push_group(run: &mut CachedBlock, payload: Bytes) {
+fn push_group(run: &mut CachedBlock, payload: Bytes, log_end: Offset) {
     let piece = run.push_piece(payload.clone());
     let mut start = 0;
     while let Some(rest) = payload.get(start..).filter(|rest| !rest.is_empty()) {
@@ -130,7 +135,8 @@ fn push_group(run: &mut CachedBlock, payload: Bytes) {
             max_timestamp: info.max_timestamp,
             piece,
             start,
-            end: match info.is_empty() {
+            // A mirrored log can end in an empty batch. Consumers need that batch to reach the end.
+            end: match info.is_empty() && info.end_offset() < log_end {
                 true => start,
                 false => start + info.len(),
             },
