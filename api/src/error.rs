@@ -153,7 +153,9 @@ pub enum AppendError {
     )]
     StoredBytes,
     /// Only the mirror writes to this topic.
-    #[error("the topic is a mirror of another cluster: write there, or promote the mirror")]
+    #[error(
+        "the topic is a mirror of another cluster: write there, or promote the mirror (with --force if it was deleted)"
+    )]
     Mirrored,
     /// The disk refuses new data until space is freed (docs/design/storage.md#disk-failures).
     #[error("the disk is nearly full: nothing is taken until space is freed")]

@@ -10,7 +10,8 @@ mod tests;
 
 use bytes::BytesMut;
 use model::batch::{
-    BatchBuilder, BatchError, BatchInfo, Batches, Marker, clear_transaction, stamp_offset_epoch,
+    BatchBuilder, BatchError, BatchInfo, Batches, Compression, Marker, clear_transaction,
+    stamp_offset_epoch,
 };
 use model::ids::{PartitionId, TopicId};
 use model::limits::mirror::{GAP_OFFSETS_MAX, RUN_BATCHES_MAX};
@@ -165,8 +166,13 @@ impl Plan {
         if base < end && !info.is_empty() {
             return Err(PlanError::Overlap { base, end });
         }
+        // No broker compresses a marker, and a data core would have to inflate it.
+        if info.is_control && !info.is_empty() && info.compression != Compression::None {
+            return Err(BatchError::Inconsistent("a control batch is compressed").into());
+        }
         // Kafka's cleaner leaves markers without their record. Such a batch would open a transaction that never ends.
-        let is_hollow_marker = info.is_control && Marker::read(bytes, info)?.is_none();
+        let is_hollow_marker =
+            info.is_control && (info.is_empty() || Marker::read(bytes, info)?.is_none());
         if base < end || is_hollow_marker {
             return self.fill(info.end_offset());
         }

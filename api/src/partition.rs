@@ -54,6 +54,8 @@ pub enum PartitionCommand {
     EndTransaction(EndTransaction),
     /// Append the batches of a mirror.  Reply: [`PartitionReply::Appended`].
     Place(Place),
+    /// Follow the log start of a mirror's source, even in a compacted topic.  Reply: [`PartitionReply::RecordsDeleted`].
+    Trim(DeleteRecords),
 }
 
 /// Replies to partition commands.
@@ -88,7 +90,9 @@ impl PartitionCommand {
             | Self::Producers { topic, partition } => (topic, *partition),
             Self::ListOffset(query) => (&query.topic, query.partition),
             Self::EpochEnd(query) => (&query.topic, query.partition),
-            Self::DeleteRecords(deletion) => (&deletion.topic, deletion.partition),
+            Self::DeleteRecords(deletion) | Self::Trim(deletion) => {
+                (&deletion.topic, deletion.partition)
+            }
             Self::EndTransaction(end) => (&end.topic, end.partition),
             Self::Place(place) => (&place.topic, place.partition),
         };
@@ -105,7 +109,7 @@ impl PartitionCommand {
             Self::ListOffset(_) => PartitionReply::Offset(Err(error.into())),
             Self::EpochEnd(_) => PartitionReply::EpochEnd(Err(error.into())),
             Self::Producers { .. } => PartitionReply::Producers(Err(error)),
-            Self::DeleteRecords(_) => {
+            Self::DeleteRecords(_) | Self::Trim(_) => {
                 PartitionReply::RecordsDeleted(Err(DeleteRecordsError::Read(error.into())))
             }
             Self::EndTransaction(_) => PartitionReply::TransactionEnded(Err(error.into())),

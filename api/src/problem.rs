@@ -145,7 +145,7 @@ problems! {
     /// A mirror fills the topic.
     MIRRORED = "RMQ-3008" 409 "the topic is a mirror",
         "it copies another cluster, and a record written here would shift its offsets",
-        "write to the source, or switch over with `rapidmq mirror promote NAME`";
+        "write to the source, or switch over with `rapidmq mirror promote NAME`; add --force if the mirror was deleted";
     /// The coordinator is loading its log.
     GROUP_LOADING = "RMQ-4001" 503 "groups are being read",
         "the broker started a moment ago",
@@ -270,6 +270,10 @@ problems! {
     MIRROR_STOPPED = "RMQ-7024" 409 "the mirror cannot continue",
         "the logs here do not continue those of the source",
         "the detail names the remedy; docs/migration.md explains each case";
+    /// The definition of a mirror cannot work.
+    MIRROR_INVALID = "RMQ-7025" 400 "the definition of the mirror is not valid",
+        "a mirror needs a valid name, the address of another cluster, and patterns that match its topics",
+        "correct the value that the detail names; `rapidmq mirror create --help` explains each flag";
     /// The broker does not hold the cut of this backup any more.
     NO_SUCH_BACKUP = "RMQ-7030" 404 "no such backup is running",
         "it has ended, it read nothing for two minutes, newer backups displaced it, or the broker restarted",

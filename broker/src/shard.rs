@@ -46,6 +46,7 @@ use crate::deadlines::{Deadlines, TimerId};
 use crate::group::{GroupConfig, Groups};
 use crate::login::Logins;
 use crate::metadata::{Image, telemetry};
+use crate::partition::lookup::Deleter;
 use crate::ports::{CoreMessage, Proposal};
 use crate::quota::Ledger;
 use crate::security::Guard;
@@ -365,7 +366,10 @@ impl Shard {
                 self.producers(origin, &(topic, partition));
             }
             PartitionCommand::DeleteRecords(deletion) => {
-                self.delete_records(now, origin, &deletion);
+                self.delete_records(now, origin, &deletion, Deleter::Client);
+            }
+            PartitionCommand::Trim(deletion) => {
+                self.delete_records(now, origin, &deletion, Deleter::Mirror);
             }
             PartitionCommand::EndTransaction(end) => self.end_transaction(now, origin, &end),
             PartitionCommand::Place(place) => self.place_run(now, origin, place),

@@ -137,7 +137,7 @@ fn partition_reply(
         PartitionCommand::EpochEnd(_) => {
             PartitionReply::EpochEnd(or_read(fails, || Some((LeaderEpoch::ZERO, Offset::new(9)))))
         }
-        PartitionCommand::DeleteRecords(_) => {
+        PartitionCommand::DeleteRecords(_) | PartitionCommand::Trim(_) => {
             PartitionReply::RecordsDeleted(or_read(fails, || Offset::new(3)).map_err(Into::into))
         }
     })

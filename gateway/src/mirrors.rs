@@ -15,6 +15,7 @@ mod rights;
 mod status;
 mod task;
 mod topics;
+mod transactions;
 mod verify;
 
 use std::cell::{Cell, RefCell};
@@ -63,6 +64,9 @@ struct Stored {
     cluster: String,
     /// The entries that this mirror created, and may therefore delete.
     acls: BTreeSet<AclEntry>,
+    /// The groups that have positions of their own here.
+    #[serde(default)]
+    moved_groups: BTreeSet<String>,
     /// Where the logs ended at the promotion.
     switch: Option<Ends>,
 }

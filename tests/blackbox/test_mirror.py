@@ -132,6 +132,28 @@ def test_a_forced_switch_without_the_source_aborts_what_was_open(source, sides, 
     assert here.values("orders") == {0: "a", 3: "c"}
 
 
+def test_a_restart_keeps_a_rewound_group_and_an_end_without_records(source, broker, sides):
+    there, here, mirror = sides
+    there.write("orders", "ab")
+    there.commit("billing", "orders", 2)
+    mirror.create(source.address, "--config", "retention.ms=-1", "--accept-gap")
+    mirror.copied("orders", 2)
+    wait_until("the position is copied", lambda: here.position("billing", "orders") == 2)
+    here.commit("billing", "orders", 1)
+    mirror.until("the group has moved", lambda status: status["moved_groups"])
+    broker.stop()
+    there.write("orders", "cd")
+    there.trim("orders", 4)
+    broker.start()
+    mirror.wait_until_loaded()
+    assert mirror.do("promote")["switch"] == {"orders": [4]}
+    assert here.position("billing", "orders") == 1
+    # After a clean restart, the empty batch at the end comes from a segment.
+    broker.stop()
+    broker.start()
+    assert here.values("orders") == {0: "a", 1: "b"}
+
+
 def test_a_wrong_definition_is_refused_with_its_reason(source, broker, sides):
     there, here, mirror = sides
     for side in (there, here):
@@ -143,6 +165,8 @@ def test_a_wrong_definition_is_refused_with_its_reason(source, broker, sides):
                          ([good, "--topics", "take"], "no topic"), ([good, "--topics", "*"], "not a regular expression"),
                          ([good, "--config", "retention.mss=1"], "retention.mss")):
         assert words in mirror.refused("create", "--from", *flags)
+    for wrong in (source.address, f"kafka://{broker.address}"):
+        assert "RMQ-7025" in mirror.refused("create", "--from", wrong)
     assert mirror.run("status").returncode == 3
 
 
@@ -182,3 +206,7 @@ def test_rights_follow_a_source_with_tls_and_logins_and_the_password_stays_secre
         target.start()
         assert mirror.until("the ACL is revoked", lambda status: status["acls"] == 1)["users_without_password"] == []
         assert "orders" not in target.run("topic", "list", user="anna").stdout
+
+        admin.user("bob", "DENY READ topic:orders.pay")
+        admin.do("POST", "/v1/topics/orders.pay/records", "secret")
+        assert mirror.copied("orders.pay", 1)["acls"] == 2

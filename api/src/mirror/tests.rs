@@ -102,3 +102,28 @@ fn leftovers_of_the_cleaner_open_no_transaction() {
     let flags = batches.map(|(_, bytes)| BatchInfo::parse(&bytes).unwrap().is_transactional);
     assert_eq!(Vec::from_iter(flags), [false, false]);
 }
+
+#[test]
+fn a_compressed_marker_is_refused() {
+    let producer = BatchProducer {
+        id: ProducerId::new(7),
+        epoch: ProducerEpoch::new(0),
+        base_sequence: None,
+    };
+    let marker = |codec| {
+        let mut builder = BatchBuilder::new(1)
+            .producer(producer)
+            .transactional()
+            .control()
+            .compression(codec);
+        builder
+            .push(&NewRecord::keyed(1, &[0; 4], &[0; 4_096]))
+            .unwrap();
+        planned(0, &[stamped(builder.build(), 0, 0)])
+    };
+    assert_eq!(marker(Compression::None).unwrap(), [(0, 1, Some(0))]);
+    assert_eq!(
+        marker(Compression::Zstd),
+        Err(BatchError::Inconsistent("a control batch is compressed").into())
+    );
+}

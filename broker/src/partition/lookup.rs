@@ -95,6 +95,15 @@ pub fn epoch_end(
     Ok(store.epoch_end(partition.log, query.epoch))
 }
 
+/// The sender of a deletion.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deleter {
+    /// A client needs the delete policy.
+    Client,
+    /// A mirror follows its source under any policy.
+    Mirror,
+}
+
 /// The offset below which records are deleted.
 ///
 /// # Errors
@@ -103,11 +112,16 @@ pub fn deletion_target(
     partition: &Partition,
     store: &Store,
     before: Option<Offset>,
+    deleter: Deleter,
 ) -> Result<(Offset, Visible), DeleteRecordsError> {
     let bounds = partition
         .visible(store)
         .ok_or(ReadError::Partition(LOG_GONE))?;
-    if !partition.is_delete_policy {
+    let is_allowed = match deleter {
+        Deleter::Client => partition.is_delete_policy,
+        Deleter::Mirror => partition.is_mirrored,
+    };
+    if !is_allowed {
         return Err(DeleteRecordsError::Policy);
     }
     let before = before.unwrap_or(bounds.high_watermark);

@@ -82,8 +82,14 @@ impl Shard {
         self.reply(origin, PartitionReply::Producers(result));
     }
 
-    pub(super) fn delete_records(&mut self, now: Now, origin: Origin, wanted: &DeleteRecords) {
-        let result = self.start_deletion(now, origin, wanted);
+    pub(super) fn delete_records(
+        &mut self,
+        now: Now,
+        origin: Origin,
+        wanted: &DeleteRecords,
+        deleter: lookup::Deleter,
+    ) {
+        let result = self.start_deletion(now, origin, wanted, deleter);
         if let Some(result) = result.transpose() {
             self.reply(origin, PartitionReply::RecordsDeleted(result));
         }
@@ -145,6 +151,7 @@ impl Shard {
         now: Now,
         origin: Origin,
         wanted: &DeleteRecords,
+        deleter: lookup::Deleter,
     ) -> Result<Option<Offset>, DeleteRecordsError> {
         let log = self
             .locate(&wanted.topic, wanted.partition)
@@ -154,7 +161,8 @@ impl Shard {
         if partition.is_internal {
             return Err(DeleteRecordsError::InternalTopic);
         }
-        let (before, bounds) = lookup::deletion_target(partition, &self.store, wanted.before)?;
+        let (before, bounds) =
+            lookup::deletion_target(partition, &self.store, wanted.before, deleter)?;
         if before <= bounds.log_start && !partition.waiters.has_deletion() {
             return Ok(Some(bounds.log_start));
         }

@@ -242,8 +242,7 @@ impl Shard {
         }
         let is_mirrored = topic.mirror().is_some();
         if is_mirrored {
-            // The source's log start applies also to a compacted topic. A promotion counts on durable records.
-            is_delete_policy = true;
+            // A promotion counts on durable records.
             log.durability = Durability::Disk;
         }
         Policies {

@@ -5,12 +5,13 @@
 //! Invariants: none.
 //! Source: ADR-0031.
 
-use api::error::{AppendError, PartitionError};
+use api::error::{AppendError, DeleteRecordsError, PartitionError};
 use api::metadata::{ConfigChange, ConfigResource};
 use api::mirror::{MirrorChange, Place, plan};
+use api::partition::DeleteRecords;
 use api::{
-    ClusterCommand, ClusterReply, ConfigCommand, Origin, PartitionCommand, ProducerCommand,
-    ProducerReply, Reply,
+    ClusterCommand, ClusterReply, ConfigCommand, Origin, PartitionCommand, PartitionReply,
+    ProducerCommand, ProducerReply, Reply,
 };
 use bytes::BytesMut;
 use model::batch::{BatchInfo, stamp_offset_epoch};
@@ -168,4 +169,27 @@ fn producer_ids_leave_the_range_of_the_source_even_if_a_block_was_reserved() {
     assert!(next(&mut rig) < 1 << 40);
     adopt(&mut rig);
     assert!(next(&mut rig) >= 1 << 40);
+}
+
+#[test]
+fn only_the_mirror_deletes_records_of_a_compacted_topic() {
+    let mut rig = mirrored();
+    rig.alter("t", "cleanup.policy", "compact");
+    place(&mut rig, 0, &stamped(batch(1, 3), 0, 0)).unwrap();
+    let mut delete = |command: fn(DeleteRecords) -> PartitionCommand| {
+        let all = DeleteRecords {
+            topic: named("t"),
+            partition: P0,
+            before: None,
+        };
+        match rig.ask(command(all).into()) {
+            Reply::Partition(PartitionReply::RecordsDeleted(start)) => start,
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!(
+        delete(PartitionCommand::DeleteRecords),
+        Err(DeleteRecordsError::Policy)
+    );
+    assert_eq!(delete(PartitionCommand::Trim), Ok(Offset::new(3)));
 }

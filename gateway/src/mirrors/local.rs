@@ -14,12 +14,12 @@ use api::partition::{
 };
 use api::problem::MIRROR_STOPPED;
 use api::{ClusterCommand, ClusterReply, PartitionCommand, PartitionReply, Problem, Reply};
-use model::batch::{Marker, Outcome, stamp_offset_epoch};
 use model::ids::{PartitionId, TopicId};
 use model::offset::{LeaderEpoch, Offset};
 
 use super::Ends;
 use super::protocol::Bounds;
+use super::transactions::abort_markers;
 use crate::ask::Ask;
 use crate::clock;
 use crate::cores::Cores;
@@ -135,7 +135,7 @@ impl Log {
         let ((topic, partition), before) = (self.key(), Some(offset_of(start)));
         match self
             .cores
-            .ask(PartitionCommand::DeleteRecords(DeleteRecords {
+            .ask(PartitionCommand::Trim(DeleteRecords {
                 topic,
                 partition,
                 before,
@@ -168,17 +168,8 @@ impl Log {
         end: &mut u64,
         upto: u64,
     ) -> Result<(), Problem> {
-        let mut markers = Vec::new();
-        for (producer, at) in self.open_transactions().await?.into_iter().zip(*end..upto) {
-            let marker = Marker {
-                outcome: Outcome::Aborted,
-                coordinator_epoch: NO_COORDINATOR,
-            };
-            let mut batch = marker.build(producer.id, producer.epoch, clock::wall_ms());
-            // An epoch that is not newer than the log's continues the log's.
-            stamp_offset_epoch(&mut batch, offset_of(at), LeaderEpoch::ZERO);
-            markers.extend_from_slice(&batch);
-        }
+        let open = self.open_transactions().await?;
+        let markers = abort_markers(&open, *end..upto, clock::wall_ms())?;
         self.place(plan(offset_of(*end), &markers), end).await
     }
 

@@ -5,17 +5,19 @@
 //! Invariants: all of its state can be read back from the log, so a crash needs no checkpoint.
 //! Source: docs/migration.md#problems.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::Problem;
 use api::mirror::{plan, plan_gap};
 use api::partition::Isolation::ReadUncommitted;
 use model::batch::{BatchInfo, Batches, Marker};
+use model::ids::ProducerId;
 use model::offset::LeaderEpoch;
 
 use super::local::{Log, NO_COORDINATOR, offset_of};
 use super::protocol::{Bounds, Piece, Wanted};
 use super::reader::failed;
+use super::transactions;
 
 /// Bytes read at a time to see whether a log has any record.
 const PROBE_BYTES: u32 = 4_096;
@@ -29,6 +31,8 @@ pub(super) struct Partition {
     pub(super) source: Bounds,
     /// The epoch of the last batch, if that batch certainly came from the source.
     last_epoch: Option<LeaderEpoch>,
+    /// The producers that have an open transaction here.
+    open: BTreeSet<ProducerId>,
     /// The partition rests until the next survey loads it anew.
     pub(super) problem: Option<String>,
 }
@@ -41,11 +45,13 @@ impl Partition {
             let last = log.read(here.end - 1, 1, ReadUncommitted).await?;
             last_epoch = last.records.last().and_then(|bytes| epoch_at_end(bytes));
         }
+        let open = log.open_transactions().await?;
         Ok(Self {
             log,
             here,
             source: here,
             last_epoch,
+            open: open.iter().map(|producer| producer.id).collect(),
             problem: None,
         })
     }
@@ -106,14 +112,21 @@ impl Partition {
                 Err(_) => *end,
             };
             self.last_epoch = None;
-            // Their markers may have been in the gap.
-            self.log.abort_transactions(end, upto).await?;
+            if *end < upto {
+                // Their markers may have been in the gap.
+                self.log.abort_transactions(end, upto).await?;
+                self.open.clear();
+            }
             self.log
                 .place(plan_gap(offset_of(*end)..offset_of(upto)), end)
                 .await?;
         }
         if !batches.is_empty() {
-            self.log.place(plan(offset_of(*end), batches), end).await?;
+            let runs = plan(offset_of(*end), batches);
+            if runs.is_ok() {
+                transactions::track(&mut self.open, batches)?;
+            }
+            self.log.place(runs, end).await?;
             self.last_epoch = epoch_at_end(batches);
         }
         Ok(())

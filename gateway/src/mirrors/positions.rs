@@ -8,7 +8,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::group::{Commit, CommittedQuery, MemberKey, OffsetToCommit, Position};
 use api::metadata::TopicKey;
@@ -31,6 +31,7 @@ pub(super) async fn follow(
     group: &Group,
     partitions: &Partitions,
     seen: &mut Offsets,
+    moved: &BTreeSet<String>,
 ) -> Result<bool, Problem> {
     let present = committed(cores, &group.name).await?;
     let (mut offsets, mut next, mut is_equal) = (Vec::new(), Offsets::new(), true);
@@ -41,7 +42,9 @@ pub(super) async fn follow(
         let position = Position::at(offset_of(partition.here.end.min(*offset)));
         let key = (TopicKey::Name(key.0.clone()), PartitionId::new(key.1));
         let here = present.get(&key).copied();
-        if is_replaced(here, (seen.get(&key).copied(), position.offset)) {
+        // After a restart, the stale position of a moved group must not look like a new commit at the source.
+        let assumed = moved.contains(&group.name).then_some(position.offset);
+        if is_replaced(here, (seen.get(&key).copied().or(assumed), position.offset)) {
             offsets.push(OffsetToCommit {
                 topic: key.0.clone(),
                 partition: key.1,

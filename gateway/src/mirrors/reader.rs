@@ -9,7 +9,7 @@ use std::io;
 use std::process::Child;
 
 use api::Problem;
-use api::problem::{BAD_BODY, MIRROR_SOURCE};
+use api::problem::{MIRROR_INVALID, MIRROR_SOURCE};
 use bytes::Bytes;
 use model::limits::mirror::READER_TIME_MAX;
 use serde::de::DeserializeOwned;
@@ -42,7 +42,7 @@ impl Reader {
         let (checked, _) = reader
             .exchange::<()>(&Request::Open(Box::new(definition.clone())))
             .await?;
-        checked.map_err(|why| Problem::new(BAD_BODY, why))?;
+        checked.map_err(|why| Problem::new(MIRROR_INVALID, why))?;
         Ok(reader)
     }
 

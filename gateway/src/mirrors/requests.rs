@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use api::metadata::{NewTopic, check_topic_name};
 use api::problem::{
-    BAD_BODY, BUSY, INVALID_CONFIG, LIMIT_REACHED, MIRROR_EXISTS, MIRROR_NOT_READY, NO_SUCH_MIRROR,
+    BUSY, INVALID_CONFIG, LIMIT_REACHED, MIRROR_EXISTS, MIRROR_INVALID, MIRROR_NOT_READY,
+    NO_SUCH_MIRROR,
 };
 use api::{Problem, Reply, TopicCommand, TopicReply};
 use model::limits::mirror::MIRRORS_MAX;
@@ -69,6 +70,7 @@ pub(crate) async fn create(ask: Ask) -> Result<Answer, Problem> {
             definition,
             cluster: source.cluster,
             acls: BTreeSet::new(),
+            moved_groups: BTreeSet::new(),
             switch: None,
         };
         let mirror = Mirror::new(stored.clone());
@@ -172,7 +174,7 @@ async fn in_turn(
 fn check_name(desk: &Desk, name: &str) -> Result<(), Problem> {
     if check_topic_name(name).is_err() {
         return Err(Problem::new(
-            BAD_BODY,
+            MIRROR_INVALID,
             "the name of a mirror has 1 to 249 letters, digits, dots, dashes and underscores",
         ));
     }
@@ -204,13 +206,19 @@ async fn try_source(desk: &Desk, definition: &Definition) -> Result<Source, Prob
         .serving()
         .is_some_and(|serving| serving.cluster == source.cluster)
     {
-        return Err(failed("the source has the cluster id of this broker"));
+        return Err(Problem::new(
+            MIRROR_INVALID,
+            "the source has the cluster id of this broker; --from must name another cluster",
+        ));
     }
     if source.topics.is_empty() {
         let patterns = definition.topics.join("`, `");
-        return Err(failed(format!(
-            "no topic that the mirror may see matches `{patterns}`; a pattern is a regular expression for the whole name"
-        )));
+        return Err(Problem::new(
+            MIRROR_INVALID,
+            format!(
+                "no topic that the mirror may see matches `{patterns}`; a pattern is a regular expression for the whole name"
+            ),
+        ));
     }
     let mirrored = local::mirrored(desk, &definition.name);
     let here: BTreeMap<_, _> = mirrored

@@ -5,11 +5,15 @@
 //! Invariants: an entry is in the mirror's file for as long as it may exist here.
 //! Source: docs/migration.md#rights-and-users.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use api::access::{Operation, ResourceKind};
 use api::acl::{Acl, AclFilter, Pattern, Permission, USER, WILDCARD};
+use api::audit::AUDIT_TOPIC;
 use api::{AclCommand, AclReply, Problem, Reply};
 use serde::Serialize;
 
@@ -40,11 +44,18 @@ pub(super) async fn follow(
         BTreeSet::from_iter(rights.users),
     );
     let topics = local::mirrored(desk, &mirror.name);
+    let acls = rights.acls.iter().filter_map(acl_of);
+    let foreign: Vec<_> = acls
+        .filter(|acl| !acl.principal.starts_with(USER))
+        .collect();
     for entry in rights.acls {
         match acl_of(&entry) {
             Some(acl)
                 if acl.kind == ResourceKind::Topic
                     && !topics.iter().any(|topic| acl.covers(&topic.view.name)) => {}
+            Some(acl) if foreign.iter().any(|other| limits(other, &acl)) => {
+                skipped.push(format!("{acl} (a DENY that is not copied limits it)"));
+            }
             Some(acl) if is_portable(&acl) => {
                 users.extend(
                     acl.principal
@@ -94,9 +105,17 @@ fn acl_of(entry: &AclEntry) -> Option<Acl> {
     })
 }
 
+/// Whether `grant` may allow more without `denial`. The members of a foreign principal are not known here.
+fn limits(denial: &Acl, grant: &Acl) -> bool {
+    (denial.permission, grant.permission) == (Permission::Deny, Permission::Allow)
+        && denial.kind == grant.kind
+        && (denial.covers(&grant.name) || grant.covers(&denial.name))
+}
+
 fn is_portable(acl: &Acl) -> bool {
     let is_for_clients = match acl.kind {
-        ResourceKind::Topic | ResourceKind::Group | ResourceKind::TransactionalId => true,
+        ResourceKind::Topic => acl.name != AUDIT_TOPIC,
+        ResourceKind::Group | ResourceKind::TransactionalId => true,
         ResourceKind::Cluster => acl.operation == Operation::IdempotentWrite,
         ResourceKind::DelegationToken | ResourceKind::User => false,
     };

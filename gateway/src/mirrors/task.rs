@@ -1,11 +1,11 @@
 //! The task of one mirror.
 //!
-//! Owns: the order of a round (topics, records, positions, rights), the pace, and starting over after a failure.
+//! Owns: the order of a round (topics, rights, records, positions), the pace, and starting over after a failure.
 //! Never: gives up; lets the problem of one partition stop the others.
-//! Invariants: a topic has its configs before its first record; positions are read after the records are copied.
+//! Invariants: a topic has its configs and ACLs before its first record; positions are read after the records are copied.
 //! Source: ADR-0031; docs/migration.md#how-it-works.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -23,7 +23,7 @@ use super::positions::{self, Offsets};
 use super::protocol::{Bounds, Configs, Fetch, Group, Part, Request, Source, Topic};
 use super::reader::{Reader, Stop, failed};
 use super::status::{self, Progress, QUIET_TIME, TopicProgress};
-use super::{Ends, Mirror, Stored, rights, topics};
+use super::{Ends, Mirror, Stored, rights, save, topics};
 use crate::clock;
 use crate::cores::Cores;
 use crate::desk::Desk;
@@ -57,6 +57,8 @@ struct Task<'a> {
     partitions: Partitions,
     /// The source's configs as they were last applied.
     configured: BTreeMap<TopicId, BTreeMap<String, String>>,
+    /// The topics that existed when the ACLs were last copied.
+    guarded: BTreeSet<TopicId>,
     /// The source's positions as they were last seen, by group.
     seen: &'a mut BTreeMap<String, Offsets>,
     progress: Progress,
@@ -147,6 +149,7 @@ async fn run(
         stored,
         partitions: Partitions::new(),
         configured: BTreeMap::new(),
+        guarded: BTreeSet::new(),
         seen,
         progress: Progress::default(),
         source_end: (0, clock::now()),
@@ -195,6 +198,9 @@ impl Task<'_> {
             .retain(|subject, _| subject == RIGHTS && depth == Depth::Usual);
         self.progress.gaps.clear();
         Box::pin(self.follow_topics(&source, depth)).await?;
+        if self.stored.definition.copies(Part::Rights) {
+            Box::pin(self.follow_rights(depth)).await;
+        }
         Box::pin(self.copy(0)).await?;
         if self.stored.definition.copies(Part::Groups) {
             let began = clock::now();
@@ -203,13 +209,6 @@ impl Task<'_> {
             if let Some(groups) = self.noted(GROUPS, groups) {
                 self.follow_groups(groups).await;
             }
-        }
-        if depth == Depth::Full && self.stored.definition.copies(Part::Rights) {
-            let copied = match self.reader.ask(&Request::Rights).await {
-                Ok(theirs) => rights::follow(self.desk, self.mirror, theirs).await,
-                Err(problem) => Err(problem),
-            };
-            self.progress.rights = self.noted(RIGHTS, copied).unwrap_or_default();
         }
         self.progress.is_source_quiet =
             began.saturating_duration_since(self.source_end.1) >= QUIET_TIME;
@@ -225,6 +224,30 @@ impl Task<'_> {
         let rate = u128::from(bytes) * 1_000 / since.elapsed().as_millis().max(1);
         self.progress.bytes_per_second = u64::try_from(rate).unwrap_or(u64::MAX);
         Ok(took)
+    }
+
+    /// A copied prefix or wildcard may already cover a new topic, so its denials must arrive before its records.
+    async fn follow_rights(&mut self, depth: Depth) {
+        let topics: BTreeSet<_> = self.partitions.values().map(|one| one.log.topic).collect();
+        if depth == Depth::Usual && topics.is_subset(&self.guarded) {
+            return;
+        }
+        let copied = match self.reader.ask(&Request::Rights).await {
+            Ok(theirs) => rights::follow(self.desk, self.mirror, theirs).await,
+            Err(problem) => Err(problem),
+        };
+        if copied.is_ok() {
+            self.guarded = topics;
+            self.progress.problems.remove(RIGHTS);
+        } else if !self.mirror.stored.borrow().acls.is_empty() {
+            for partition in self.partitions.values_mut() {
+                if partition.here.end == 0 && !self.guarded.contains(&partition.log.topic) {
+                    partition.problem =
+                        Some("the records wait until the rights are copied".to_owned());
+                }
+            }
+        }
+        self.progress.rights = self.noted(RIGHTS, copied).unwrap_or_default();
     }
 
     fn noted<T>(&mut self, subject: &str, result: Result<T, Problem>) -> Option<T> {
@@ -476,14 +499,25 @@ impl Task<'_> {
             .map(|group| group.name.clone())
             .collect();
         self.progress.moved_groups.clear();
+        let mut stored = self.mirror.stored();
+        let (moved, mut is_changed) = (&mut stored.moved_groups, false);
         for group in groups {
             let mut seen = known.remove(&group.name).unwrap_or_default();
             let is_equal =
-                positions::follow(&self.cores, &group, &self.partitions, &mut seen).await;
-            if self.noted(&format!("group {}", group.name), is_equal) == Some(false) {
-                self.progress.moved_groups.push(group.name.clone());
-            }
+                positions::follow(&self.cores, &group, &self.partitions, &mut seen, moved).await;
+            is_changed |= match self.noted(&format!("group {}", group.name), is_equal) {
+                Some(false) => {
+                    self.progress.moved_groups.push(group.name.clone());
+                    moved.insert(group.name.clone())
+                }
+                Some(true) if seen.len() == group.positions.len() => moved.remove(&group.name),
+                Some(true) | None => false,
+            };
             self.seen.insert(group.name, seen);
+        }
+        if is_changed {
+            let saved = save(self.desk, self.mirror, Some(stored)).await;
+            self.noted(GROUPS, saved);
         }
     }
 }

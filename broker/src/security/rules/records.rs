@@ -46,7 +46,7 @@ pub(super) fn partition(judge: &mut Judge<'_>, command: &PartitionCommand) -> Ru
             Ok(Review::None)
         }
         PartitionCommand::EndTransaction(end) => end_transaction(judge, end),
-        PartitionCommand::Place(_) => broker_only(judge),
+        PartitionCommand::Place(_) | PartitionCommand::Trim(_) => broker_only(judge),
     }
 }
 
