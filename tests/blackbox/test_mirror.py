@@ -160,12 +160,12 @@ def test_a_wrong_definition_is_refused_with_its_reason(source, broker, sides):
         side.create("taken")
     mirror.wait_until_loaded()
     good = f"kafka://{source.address}"
-    for flags, words in (([source.address], "kafka://HOST:PORT"), (["kafka://127.0.0.1:1"], "no broker answers"),
+    for flags, words in (([f"http://{source.address}"], "kafka://HOST:PORT"), (["kafka://127.0.0.1:1"], "no broker answers"),
                          ([f"kafka://{broker.address}"], "cluster id of this broker"), ([good], "taken: a topic of this name already exists"),
                          ([good, "--topics", "take"], "no topic"), ([good, "--topics", "*"], "not a regular expression"),
                          ([good, "--config", "retention.mss=1"], "retention.mss")):
         assert words in mirror.refused("create", "--from", *flags)
-    for wrong in (source.address, f"kafka://{broker.address}"):
+    for wrong in ("no-port", f"kafka://{broker.address}"):
         assert "RMQ-7025" in mirror.refused("create", "--from", wrong)
     assert mirror.run("status").returncode == 3
 
