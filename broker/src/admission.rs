@@ -27,6 +27,10 @@ impl Admission {
             .is_some_and(|sum| sum <= self.capacity);
         if fits || self.used == 0 {
             self.used = self.used.saturating_add(bytes);
+            debug_assert!(
+                self.used <= self.capacity || self.used == bytes,
+                "only a lone request exceeds the budget"
+            );
             true
         } else {
             false

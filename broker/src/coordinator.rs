@@ -252,6 +252,10 @@ impl<G: Guest> Host<G> {
     pub fn close(&mut self, partition: TopicPartition) {
         self.unload(partition);
         self.partitions.insert(partition, Stage::Closed);
+        debug_assert!(
+            self.loads.iter().all(|load| load.partition != partition),
+            "a closed partition is not read on"
+        );
     }
 
     /// Unloads a partition and answers its waiters.
@@ -261,6 +265,10 @@ impl<G: Guest> Host<G> {
             let writes = self.guest.desk_mut().take_writes_of(partition);
             self.guest.unload(partition, writes);
         }
+        debug_assert!(
+            self.loads.len() <= self.partitions.len(),
+            "every load belongs to a known partition"
+        );
     }
 
     /// Gives every partition up.

@@ -78,6 +78,10 @@ impl<T> Deadlines<T> {
             self.heap.get(position) == Some(&timer.0),
             "cancelled a timer that is not set"
         );
+        debug_assert!(
+            self.timers[timer.0].due.is_some(),
+            "a timer in the heap is set"
+        );
         self.remove_at(position)
     }
 
@@ -121,6 +125,11 @@ impl<T> Deadlines<T> {
             "the earliest timer is first"
         );
         self.free.push(id);
+        debug_assert_eq!(
+            self.heap.len() + self.free.len(),
+            self.timers.len(),
+            "a removed timer frees its slot"
+        );
         let due = self.timers[id].due.take();
         self.timers[id].position = usize::MAX;
         let Some(due) = due else {
@@ -134,12 +143,24 @@ impl<T> Deadlines<T> {
     }
 
     fn place(&mut self, position: usize, id: usize) {
+        debug_assert!(
+            self.timers[id].due.is_some(),
+            "a free slot never enters the heap"
+        );
         self.heap[position] = id;
         self.timers[id].position = position;
     }
 
     fn swap(&mut self, left: usize, right: usize) {
         let (low, high) = (self.heap[left], self.heap[right]);
+        debug_assert_eq!(
+            self.timers[low].position, left,
+            "a timer knows its position"
+        );
+        debug_assert_eq!(
+            self.timers[high].position, right,
+            "a timer knows its position"
+        );
         self.place(left, high);
         self.place(right, low);
     }
@@ -169,6 +190,10 @@ impl<T> Deadlines<T> {
             if least == position {
                 return;
             }
+            debug_assert!(
+                right >= self.heap.len() || self.at(least) <= self.at(left).min(self.at(right)),
+                "the earlier child moves up"
+            );
             self.swap(least, position);
             position = least;
         }

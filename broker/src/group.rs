@@ -168,6 +168,7 @@ impl Guest for Groups {
                 group.partition, partition,
                 "a group is stored where it was read"
             );
+            debug_assert!(group.expiry.is_set(), "a loaded group can expire");
             for producer in group.offsets.undecided() {
                 let waiting = self.undecided.entry((partition, producer)).or_default();
                 waiting.insert(group.name.clone());

@@ -212,6 +212,7 @@ impl Logins {
         mut attempt: Attempt,
         evidence: Option<Evidence>,
     ) -> LoginStep {
+        debug_assert!(attempt.name.is_empty(), "an attempt begins once");
         let Some(evidence) = evidence else {
             return self.refuse(scene, &attempt, Reason::Malformed);
         };
@@ -222,6 +223,10 @@ impl Logins {
     fn resume(&mut self, scene: Scene<'_>, exchange: Parcel, message: Secret) -> LoginStep {
         match exchange.take() {
             Some(Exchange::Challenged(mechanism, challenge)) => {
+                debug_assert!(
+                    hash_of(mechanism).is_some(),
+                    "only SCRAM continues after a challenge"
+                );
                 let evidence = Evidence::Scram(challenge, message);
                 self.begin(scene, Attempt::new(scene, mechanism), Some(evidence))
             }
@@ -252,6 +257,15 @@ impl Logins {
         mut attempt: Attempt,
         evidence: Evidence,
     ) -> LoginStep {
+        debug_assert!(
+            attempt.name == evidence.name(),
+            "the name that is charged is the one that is checked"
+        );
+        debug_assert_eq!(
+            matches!(evidence, Evidence::Scram(..)),
+            hash_of(attempt.mechanism).is_some(),
+            "the evidence fits the mechanism"
+        );
         let now = scene.now.instant;
         // A JWT counts as its own name, so a client with a stale one holds up only itself.
         let name = match &evidence {
@@ -297,6 +311,19 @@ impl Logins {
         guesser: Guesser,
         evidence: Evidence,
     ) -> LoginStep {
+        debug_assert!(
+            self.budget.pause(scene.now.instant, &guesser).is_zero(),
+            "no credential is checked during a pause"
+        );
+        debug_assert_eq!(
+            attempt.since, scene.now.instant,
+            "the delay of a refusal counts from the check"
+        );
+        debug_assert_eq!(
+            guesser.is_jwt,
+            matches!(evidence, Evidence::Jwt(_)),
+            "only a JWT bypasses the budget of its network"
+        );
         let (key, check) = match evidence {
             Evidence::Scram(challenge, message) => {
                 let proven = Proven::Local(self.stamp(challenge.verifier()));
@@ -398,6 +425,15 @@ impl Logins {
         guesser: Guesser,
         (proven, token): (Proven, Secret),
     ) -> Result<LoginStep, Reason> {
+        debug_assert_eq!(
+            guesser.is_jwt,
+            matches!(proven, Proven::Foreign(_)),
+            "passwords and JWTs never share a cached success"
+        );
+        debug_assert!(
+            attempt.actor.is_none() || attempt.is_oauth_sasl,
+            "only OAUTHBEARER names an actor"
+        );
         let (principal, name) = match &proven {
             Proven::Local(stamp) => (self.local(scene, &attempt.name, stamp)?, &attempt.name),
             Proven::Foreign(identity) => (self.foreign(scene, identity)?, &identity.name),
@@ -416,6 +452,23 @@ impl Logins {
         if left == Some(Duration::ZERO) {
             return Err(Reason::Expired);
         }
+        debug_assert!(
+            principal.proof != Proof::Broker,
+            "no login gives the broker's own rights (V9)"
+        );
+        debug_assert!(
+            scene.image.knows(&principal),
+            "the guard accepts the login by the same image"
+        );
+        debug_assert!(
+            principal.proof == Proof::Password || left.is_some(),
+            "a session ends with its token"
+        );
+        debug_assert_eq!(
+            principal.verifier.is_some(),
+            principal.proof == Proof::Password,
+            "a later change of the password can be noticed"
+        );
         self.budget.trust(scene.now.instant, guesser);
         attempt.count(&scene.meters.logins);
         Ok(LoginStep::Welcome {
@@ -465,9 +518,23 @@ impl Logins {
     }
 
     fn refuse(&mut self, scene: Scene<'_>, attempt: &Attempt, reason: Reason) -> LoginStep {
+        debug_assert_ne!(
+            reason,
+            Reason::Throttled,
+            "a throttled attempt is not counted as failed"
+        );
+        debug_assert_ne!(
+            reason,
+            Reason::Jwt(JwtError::KeysPending),
+            "missing keys are not the client's failure"
+        );
         attempt.count(&scene.meters.logins_failed);
         self.note(scene, attempt, reason);
         if attempt.is_oauth_sasl {
+            debug_assert!(
+                attempt.mechanism == Mechanism::OAuthBearer,
+                "only OAUTHBEARER refuses with a challenge"
+            );
             return LoginStep::Challenge {
                 token: Secret::new(INVALID_TOKEN),
                 exchange: Parcel::new(Exchange::Doomed),
@@ -486,6 +553,10 @@ impl Logins {
         let token = scene.image.token(&attempt.name).map(|token| &token.view);
         let user = token.map_or(&attempt.name, |token| &token.user);
         let principal = scene.image.user(user).map(|_| format!("User:{user}"));
+        debug_assert!(
+            token.is_none() || principal.is_some(),
+            "the user of every token exists"
+        );
         self.failure = Some(AuditEvent {
             principal: principal.unwrap_or_default(),
             address: scene.address.to_canonical(),

@@ -69,6 +69,10 @@ struct Keeper {
 
 impl Keeper {
     fn report_due(&self) -> Option<Instant> {
+        debug_assert!(
+            self.is_asked || self.told.is_empty(),
+            "reported accounts belong to a report in flight"
+        );
         let is_due = !self.is_asked && !self.untold.is_empty();
         let last = |at: Instant| at.after(REPORT_EVERY);
         is_due.then(|| self.asked_at.map_or(Instant::ZERO, last))
@@ -79,6 +83,7 @@ impl Ledger {
     /// The ledger of the core `me` among `shards`, with these quotas.
     #[must_use]
     pub fn new(me: ShardId, shards: u16, table: QuotaTable) -> Self {
+        debug_assert!(me.get() < shards, "this core is one of the shards");
         let books = Books {
             me,
             table: QuotaTable::default(),
@@ -105,6 +110,11 @@ impl Ledger {
             true => 0,
             false => books.last_edition,
         });
+        debug_assert_eq!(
+            self.edition.get() == 0,
+            table.is_empty(),
+            "edition zero means that there is no quota"
+        );
         books.table = table;
     }
 
@@ -217,6 +227,10 @@ impl Books {
     /// Marks a charge as not yet reported to the account's owner.
     fn note(&mut self, account: &Account, amount: f64) {
         let keeper = keeper_of(account, self.keepers.len());
+        debug_assert!(
+            keeper < self.keepers.len(),
+            "an existing core keeps the account"
+        );
         if amount <= 0.0 || keeper == usize::from(self.me.get()) {
             return;
         }
@@ -229,7 +243,15 @@ impl Books {
         if bucket.untold == 0.0 {
             keeper.untold.push(key);
         }
+        debug_assert!(
+            !keeper.untold.is_empty(),
+            "an unreported charge is queued for its keeper"
+        );
         bucket.untold += amount;
+        debug_assert!(
+            keeper.untold.len() <= ACCOUNTS_MAX,
+            "an account is queued once"
+        );
     }
 
     fn poll_report(&mut self, now: Instant) -> Option<QuotaCommand> {
@@ -242,6 +264,14 @@ impl Books {
         keeper.is_asked = true;
         keeper.asked_at = Some(now);
         keeper.told = std::mem::take(&mut keeper.untold);
+        debug_assert!(!keeper.told.is_empty(), "a report has charges");
+        debug_assert!(
+            keeper
+                .told
+                .iter()
+                .all(|key| self.accounts.contains_key(key)),
+            "an account with unreported charges is never swept"
+        );
         let accounts = &mut self.accounts;
         let charges = keeper.told.iter().filter_map(|key| {
             let bucket = accounts.get_mut(key)?;
@@ -262,6 +292,11 @@ impl Books {
         let Some(keeper) = self.keepers.get_mut(usize::from(keeper.get())) else {
             return;
         };
+        debug_assert!(keeper.is_asked, "balances answer a report");
+        debug_assert!(
+            left.len() <= keeper.told.len(),
+            "every balance belongs to a reported account"
+        );
         keeper.is_asked = false;
         for (key, left) in keeper.told.drain(..).zip(left) {
             if let Some(bucket) = self.accounts.get_mut(&key) {

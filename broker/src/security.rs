@@ -183,6 +183,13 @@ impl Guard {
         let mut state = self.state.borrow_mut();
         let result = change(&mut state);
         state.edition += u64::from(state.census.take_newly_full());
+        debug_assert!(
+            state
+                .held
+                .front()
+                .is_none_or(|(position, ..)| *position > state.outbox.durable()),
+            "no change waits for an entry that is durable"
+        );
         let news = state.census.has_news().then_some(Instant::ZERO);
         self.due.set(news.or_else(|| state.outbox.poll_timeout()));
         result
@@ -265,6 +272,10 @@ impl State {
         if let Some(reason) = refusal {
             return self.dismissed.push((connection, reason));
         }
+        debug_assert!(
+            !self.passports.contains_key(&connection),
+            "a connection is counted once"
+        );
         self.census.connect(&identity.principal.user);
         self.passports.insert(connection, Passport::new(identity));
     }
@@ -273,6 +284,10 @@ impl State {
         if let Some(passport) = self.passports.remove(&connection) {
             self.remembered -= passport.topic_count();
             self.census.disconnect(&passport.identity.principal.user);
+            debug_assert!(
+                !self.passports.is_empty() || self.remembered == 0,
+                "only passports remember topics"
+            );
         }
     }
 
@@ -304,11 +319,16 @@ impl State {
     /// The identity of a connection by the present metadata.
     fn identity_of(&mut self, connection: ConnectionId) -> Option<Rc<Identity>> {
         let identity = self.refreshed(&self.passports.get(&connection)?.identity);
+        debug_assert!(
+            identity.principal.proof != Proof::Broker,
+            "no connection has the broker's own rights (V9)"
+        );
         self.passports.get_mut(&connection)?.identity = Rc::clone(&identity);
         Some(identity)
     }
 
     fn refreshed(&self, identity: &Rc<Identity>) -> Rc<Identity> {
+        debug_assert!(identity.edition <= self.edition, "editions only rise");
         match identity.edition == self.edition {
             true => Rc::clone(identity),
             false => self.identify(Arc::clone(&identity.principal)),

@@ -388,6 +388,10 @@ impl Shard {
                 Due::Stop => self.begin_stop(now),
             }
         }
+        debug_assert!(
+            self.marker_hold.is_none() || !self.deadlines.is_empty(),
+            "a hold on markers has a deadline"
+        );
         self.report_charges(now);
         self.serve_guard(now);
         let topics = ImageTopics(&self.image, &self.config.broker);
@@ -405,6 +409,10 @@ impl Shard {
             self.react(now);
         }
         self.settle_stop(now);
+        debug_assert!(
+            self.phase != Phase::Stopped || self.store.is_shut_down(),
+            "a stopped shard has a stopped store"
+        );
     }
 
     fn react(&mut self, now: Now) {

@@ -153,6 +153,10 @@ impl Guest for Transactions {
                 self.mark(now, &id);
             }
         }
+        debug_assert!(
+            self.known.len() <= self.slots,
+            "every loaded id takes a slot"
+        );
     }
 
     fn unload(&mut self, partition: TopicPartition, writes: Vec<Then>) {
@@ -161,6 +165,7 @@ impl Guest for Transactions {
             .known
             .extract_if(.., |_, one| one.partition == partition);
         for (id, transaction) in gone {
+            debug_assert_eq!(transaction.id, id, "a transaction is kept under its own id");
             self.unmarked -= transaction.unmarked.len();
             if let Some(held) = &mut self.held {
                 held.remove(&id);
@@ -174,6 +179,11 @@ impl Guest for Transactions {
         debug_assert!(
             !self.known.is_empty() || self.slots == 0,
             "only known ids take slots"
+        );
+        debug_assert_eq!(
+            self.known.keys().map(|id| config::slots(id)).sum::<usize>(),
+            self.slots,
+            "the count mirrors the known ids"
         );
     }
 
@@ -195,10 +205,20 @@ impl Guest for Transactions {
     }
 
     fn handle_written(&mut self, now: Now, write: WriteId, then: Then) {
+        debug_assert_eq!(
+            write.series(),
+            u64::from(WRITE_SERIES),
+            "the write is this guest's"
+        );
         self.written(now, write, then);
     }
 
     fn handle_not_written(&mut self, now: Now, write: WriteId, then: Then) {
+        debug_assert_eq!(
+            write.series(),
+            u64::from(WRITE_SERIES),
+            "the write is this guest's"
+        );
         self.not_written(now, write, then);
     }
 

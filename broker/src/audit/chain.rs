@@ -50,6 +50,10 @@ impl Chain {
             .or(head)
             .map(|(seq, hash)| (seq + 1, hash))
             .unwrap_or_default();
+        debug_assert!(
+            head_seq < Some(next),
+            "the chain continues behind the known head"
+        );
         Self {
             broker,
             next,
@@ -68,6 +72,7 @@ impl Chain {
     /// Adds an event and returns its record.
     pub fn record(&mut self, entry: &AuditEntry) -> String {
         let event = &entry.event;
+        debug_assert_ne!(event.action, HEAD, "no event passes for a head");
         let fields = [
             ("principal", json!(event.principal)),
             ("address", json!(event.address.to_string())),
@@ -87,6 +92,10 @@ impl Chain {
             self.head.is_none_or(|head| head < self.next),
             "a head follows the previous head"
         );
+        debug_assert!(
+            self.started <= self.next,
+            "a head is a record of its own process"
+        );
         let fields = [
             ("action", json!(HEAD)),
             ("cluster", json!(cluster)),
@@ -104,6 +113,17 @@ impl Chain {
         let Self {
             broker, next, hash, ..
         } = self;
+        debug_assert_eq!(
+            hash.is_empty(),
+            *next == 0,
+            "every record but the first names the one before"
+        );
+        debug_assert!(
+            fields
+                .iter()
+                .all(|(key, _)| !matches!(*key, "v" | "seq" | "time" | "broker" | "prev")),
+            "no field hides one of the chain"
+        );
         let time = date_text(time.as_millis());
         let fields: String = fields
             .iter()
@@ -114,6 +134,12 @@ impl Chain {
 
     fn link(&mut self, record: String) -> String {
         debug_assert!(!record.contains('\n'), "an export has a record per line");
+        debug_assert!(record.ends_with('}'), "the hash covers the closed record");
+        debug_assert_eq!(
+            record.contains(SIGNATURE),
+            self.head == Some(self.next),
+            "heads are signed, and no text of an event looks so"
+        );
         self.next += 1;
         self.hash = sha256(record.as_bytes());
         record

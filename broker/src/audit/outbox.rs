@@ -98,6 +98,10 @@ impl Outbox {
         let first = (self.merging.len(), now.wall, 0);
         self.merging.entry(event).or_insert(first).2 += 1;
         self.merging_until.get_or_insert(now.instant.after(MERGE));
+        debug_assert!(
+            self.events_waiting() <= 2 * WAITING_MAX,
+            "the waiting events are bounded"
+        );
         if self.is_stopping {
             self.flush();
         }
@@ -135,6 +139,10 @@ impl Outbox {
         // The login comes before the change that it led to.
         self.flush();
         self.changes_waiting += entries.len();
+        debug_assert!(
+            self.merging.is_empty(),
+            "earlier events are queued before a change"
+        );
         for mut entry in entries {
             clip_event(&mut entry.event);
             clip(&mut entry.detail);
@@ -151,6 +159,17 @@ impl Outbox {
     fn flush(&mut self) {
         let mut merged = Vec::from_iter(std::mem::take(&mut self.merging));
         merged.sort_unstable_by_key(|(_, (order, ..))| *order);
+        debug_assert!(
+            merged
+                .iter()
+                .map(|(_, (order, ..))| *order)
+                .eq(0..merged.len()),
+            "each event has its own place in the order of arrival"
+        );
+        debug_assert!(
+            merged.iter().all(|(_, (.., count))| *count > 0),
+            "a record counts its first event"
+        );
         let entry = |(event, (_, time, count))| AuditEntry {
             event,
             detail: String::new(),
@@ -179,6 +198,14 @@ impl Outbox {
             self.queue
                 .push_back((loss(now, std::mem::take(&mut self.lost)), false));
         }
+        debug_assert!(
+            self.denials.is_empty() || self.merging_until.is_some(),
+            "denials are counted for one second"
+        );
+        debug_assert!(
+            self.changes_waiting <= 2 * CHANGES_WAITING_MAX,
+            "the waiting changes are bounded"
+        );
         self.meters.audit_waiting.set_size(self.queue.len());
         if self.sent > 0 || self.queue.is_empty() || self.send_at > now.instant {
             return None;
@@ -197,6 +224,7 @@ impl Outbox {
     pub fn handle_appended(&mut self, now: Now, result: Result<(), AuditError>) {
         let sent = std::mem::take(&mut self.sent);
         assert!(sent > 0, "an answer follows an append");
+        debug_assert!(sent <= APPEND_ENTRIES_MAX, "an append is bounded");
         match result {
             Ok(()) => {
                 self.changes_waiting -= self
@@ -222,6 +250,18 @@ impl Outbox {
     /// When [`Self::poll_entries`] has work next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
+        debug_assert!(
+            self.merging.is_empty() || self.merging_until.is_some(),
+            "a merged event has a deadline"
+        );
+        debug_assert!(
+            self.merging.is_empty() || !self.is_stopping,
+            "no event waits during a stop"
+        );
+        debug_assert!(
+            self.failure.is_none() || !self.queue.is_empty(),
+            "a failure leaves entries whose retry can end it"
+        );
         let send = (self.sent == 0 && !self.queue.is_empty()).then_some(self.send_at);
         send.into_iter().chain(self.merging_until).min()
     }
@@ -248,6 +288,10 @@ impl Outbox {
             self.changes_until = now.instant.after(CHANGES_WINDOW);
         }
         let made = self.changes.entry(user.to_owned()).or_default();
+        debug_assert!(
+            *made <= CHANGES_PER_USER_MAX,
+            "refused changes are not charged"
+        );
         let fits = *made + count <= CHANGES_PER_USER_MAX;
         *made += if fits { count } else { 0 };
         fits
@@ -259,6 +303,10 @@ impl Outbox {
             event.result,
             AuditResult::Allowed,
             "allowed events keep their details"
+        );
+        debug_assert!(
+            !self.merging.contains_key(&*event),
+            "a repeated denial uses no allowance"
         );
         let count = self.denials.entry(event.address).or_default();
         *count += 1;
@@ -278,6 +326,7 @@ impl Outbox {
 }
 
 fn loss(now: Now, count: u64) -> AuditEntry {
+    debug_assert!(count > 0, "a loss is recorded only if there was one");
     let event = AuditEvent {
         principal: String::new(),
         address: Ipv4Addr::UNSPECIFIED.into(),

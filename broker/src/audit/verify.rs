@@ -165,6 +165,11 @@ impl Verifier {
     /// A restart continues whatever chain it finds. So a head names the head before it, which comes from the metadata, and
     /// the first record that its own process wrote.
     fn take_head(&mut self, seq: u64, fields: &Value) -> Result<(), Fault> {
+        debug_assert!(
+            self.last.is_none() || seq == self.next(),
+            "a head is taken only in its place"
+        );
+        debug_assert!(fields["action"] == HEAD, "only a head vouches for records");
         let before = fields["prev_head"]
             .as_u64()
             .filter(|head| *head >= self.summary.first);
@@ -183,6 +188,10 @@ impl Verifier {
             self.summary.since = fields["time"].as_str().unwrap_or_default().to_owned();
         }
         self.heads.push(seq);
+        debug_assert!(
+            self.summary.unproven.len() <= self.heads.len(),
+            "memory grows only with the heads"
+        );
         Ok(())
     }
 

@@ -30,6 +30,14 @@ impl WriteId {
     /// The write with this number in a series.
     #[must_use]
     pub const fn of(series: u64, number: u64) -> Self {
+        debug_assert!(
+            number < (1 << SERIES_SHIFT),
+            "the number does not reach into the series"
+        );
+        debug_assert!(
+            series < (1 << (u64::BITS - SERIES_SHIFT)),
+            "the series fits its bits"
+        );
         Self(series << SERIES_SHIFT | number)
     }
 
@@ -132,6 +140,16 @@ impl<Then, Timer> Desk<Then, Timer> {
             WriteId(self.last_write - 1).series(),
             "write ids stay in their series"
         );
+        debug_assert!(
+            write.0 > LOADED_MAX,
+            "a write is newer than every replayed record"
+        );
+        debug_assert!(
+            self.writes
+                .last_key_value()
+                .is_none_or(|(last, _)| *last < write),
+            "later writes have larger ids"
+        );
         self.writes.insert(write, (partition, then));
         self.outputs.push_back(Output::Append {
             write,
@@ -172,6 +190,7 @@ impl<Then, Timer> Desk<Then, Timer> {
 
 /// One batch of records, in the transaction of `producer` if there is one; `None` if they do not fit one.
 pub fn batch_of(now: Now, records: &[Record], producer: Option<Identity>) -> Option<BytesMut> {
+    debug_assert!(!records.is_empty(), "a batch has at least one record");
     let timestamp_ms = now.wall.as_millis();
     let mut builder = BatchBuilder::new(timestamp_ms);
     if let Some(Identity { id, epoch }) = producer {

@@ -39,6 +39,10 @@ impl<G: Guest> Host<G> {
             return;
         }
         self.begin_load(partition);
+        debug_assert!(
+            self.loads.iter().all(|load| load.log != log),
+            "a log belongs to one partition"
+        );
         self.loads.push_back(Load {
             log,
             partition,
@@ -66,6 +70,12 @@ impl<G: Guest> Host<G> {
             let Some(load) = at.and_then(|at| self.loads.remove(at)) else {
                 return false;
             };
+            debug_assert!(
+                self.loads
+                    .iter()
+                    .all(|other| other.partition != load.partition),
+                "a partition has one load"
+            );
             match self.load_step(now, load, store, topics) {
                 Some(load) => self.loads.push_back(load),
                 None if self.loads.is_empty() => return true,
@@ -96,6 +106,10 @@ impl<G: Guest> Host<G> {
         let from = load.next.max(bounds.log_start);
         if from >= upto {
             self.finish_load(now, load.partition, topics);
+            debug_assert!(
+                self.check(load.partition).is_ok(),
+                "a replayed partition is served"
+            );
             return None;
         }
         let budget = ReadBudget {
@@ -122,6 +136,10 @@ impl<G: Guest> Host<G> {
 
     /// Closes the partition, so that unreadable state is not silently lost.
     fn give_up_load(&mut self, load: Load) -> Option<Load> {
+        debug_assert!(
+            self.check(load.partition).is_err(),
+            "a load never closes a served partition"
+        );
         self.close(load.partition);
         None
     }
@@ -132,6 +150,11 @@ impl<G: Guest> Host<G> {
         partition: TopicPartition,
         chunk: &Bytes,
     ) -> Result<Option<Offset>, BatchError> {
+        debug_assert_eq!(
+            self.check(partition),
+            Err(super::Unserved::Loading),
+            "a guest gets records only while it loads"
+        );
         let mut last = None;
         let mut scratch = Vec::new();
         for batch in Batches::new(chunk) {

@@ -50,6 +50,13 @@ impl<K> Default for Timers<K> {
 impl<K: Clone + Ord> Timers<K> {
     /// Makes `deadline` due at `due`.
     pub fn set(&mut self, deadline: &mut Deadline, due: Instant, key: impl FnOnce() -> K) {
+        debug_assert!(
+            deadline
+                .armed
+                .zip(deadline.due)
+                .is_none_or(|(armed, due)| armed <= due),
+            "a wake-up is never later than its deadline"
+        );
         deadline.due = Some(due);
         if deadline.armed.is_some_and(|armed| armed <= due) {
             return;
@@ -63,6 +70,10 @@ impl<K: Clone + Ord> Timers<K> {
 
     /// Removes the wake-up before its owner is dropped.
     pub fn disarm(&mut self, deadline: &mut Deadline, key: K) {
+        debug_assert!(
+            deadline.due.is_none() || deadline.armed.is_some(),
+            "a set deadline has a wake-up"
+        );
         deadline.due = None;
         if let Some(armed) = deadline.armed.take() {
             self.set.remove(&(armed, key));
@@ -103,6 +114,10 @@ impl<K: Clone + Ord> Timers<K> {
             }
             Some(due) => {
                 self.set(deadline, due, || key);
+                debug_assert!(
+                    deadline.armed.is_some_and(|armed| armed <= due),
+                    "a moved deadline is armed again"
+                );
                 false
             }
         }

@@ -144,6 +144,11 @@ impl Group {
         }
         self.end_streams(effects);
         self.enter(Phase::Dead, now.wall);
+        debug_assert!(self.pending.is_empty(), "a dead group expects no member");
+        debug_assert!(
+            self.streams.is_none(),
+            "the topology is deleted with its group"
+        );
         let mut records: Vec<_> = self
             .offsets
             .all_keys()
@@ -244,6 +249,16 @@ impl Group {
         keys: BTreeSet<OffsetKey>,
         answer: Option<(Origin, Vec<ElementResult>)>,
     ) {
+        debug_assert!(!keys.is_empty(), "a batch has a record");
+        debug_assert_ne!(
+            self.phase,
+            Phase::Dead,
+            "a dead group has all its tombstones"
+        );
+        debug_assert!(
+            answer.is_some() || keys.len() <= super::config::TOMBSTONES_PER_WRITE,
+            "expiry writes bounded batches"
+        );
         let record =
             |key: &OffsetKey| records::offset_tombstone(&self.name, &key.topic, key.partition);
         let records = keys.iter().map(record).collect();

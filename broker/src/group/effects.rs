@@ -183,6 +183,7 @@ impl Effects {
 
     /// Writes records as one batch; `then` follows when it is reported.
     pub(super) fn append(&mut self, partition: TopicPartition, records: Vec<Record>, then: Write) {
+        debug_assert!(!records.is_empty(), "a batch has a record");
         self.desk.append(partition, records, then);
     }
 
@@ -208,6 +209,11 @@ impl Effects {
                 id.push(char::from_digit(u32::from(nibble), 16).unwrap_or('0'));
             }
         }
+        debug_assert_eq!(
+            id.len(),
+            prefix.len() + 37,
+            "a dash and a UUID follow the prefix"
+        );
         id
     }
 }

@@ -62,6 +62,7 @@ impl Group {
                     !self.offsets.has_pending(),
                     "a group with pending commits stays"
                 );
+                debug_assert_eq!(self.offsets.bytes(), 0, "stored offsets need tombstones");
                 return Remains::Nothing;
             }
             self.retire(effects, now, None);

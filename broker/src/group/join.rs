@@ -67,6 +67,14 @@ impl Group {
     /// Carries out a join that passed [`check_join`].
     pub(super) fn join(&mut self, effects: &mut Effects, now: Now, origin: Origin, join: Join) {
         debug_assert!(
+            join.protocols.len() <= PROTOCOLS_MAX,
+            "the protocols were bounded"
+        );
+        debug_assert!(
+            join.client_id.len() <= CLIENT_TEXT_BYTES_MAX,
+            "the client id was clipped"
+        );
+        debug_assert!(
             !matches!(self.phase, Phase::Consumer | Phase::Streams),
             "other protocols have their own join"
         );
@@ -93,6 +101,7 @@ impl Group {
         origin: Origin,
         join: Join,
     ) -> Result<(), GroupError> {
+        debug_assert!(join.member.is_empty(), "a member gets one id");
         let replaced = join
             .instance
             .as_ref()
@@ -127,6 +136,10 @@ impl Group {
         origin: Origin,
         join: Join,
     ) -> Result<(), GroupError> {
+        debug_assert!(
+            self.pending.contains_key(&join.member),
+            "only an issued id is admitted"
+        );
         if join.instance.is_some() {
             return Err(GroupError::UnknownMember);
         }
@@ -147,6 +160,7 @@ impl Group {
         let id = join.member.clone();
         self.validate_member(&id, join.instance.as_deref())?;
         self.check_protocols(effects, &join, Some(&id))?;
+        debug_assert!(!self.pending.contains_key(&id), "a member is not pending");
         let is_leader = self.leader.as_ref() == Some(&id);
         let is_same = self
             .members
@@ -187,6 +201,7 @@ impl Group {
         own: Option<&str>,
     ) -> Result<(), GroupError> {
         let own_member = own.and_then(|id| self.members.get(id));
+        debug_assert_eq!(own.is_some(), own_member.is_some(), "only a member rejoins");
         let given_up = own_member.map_or(0, |member| member.weight);
         let held = effects.held.saturating_sub(given_up);
         if held + protocol_bytes(&join.protocols) > effects.config.held_bytes_max {
@@ -222,6 +237,7 @@ impl Group {
         loop {
             let id = effects.member_id(&prefix);
             if !self.members.contains_key(&id) && !self.pending.contains_key(&id) {
+                debug_assert!(id.len() <= TEXT_BYTES_MAX, "a member id fits its record");
                 return id;
             }
         }
@@ -241,6 +257,10 @@ impl Group {
         let mut deadline = Deadline::default();
         effects.desk.timers.set(&mut deadline, due, || key);
         self.pending.insert(id, deadline);
+        debug_assert!(
+            self.member_count() + self.pending.len() <= effects.config.members_max,
+            "issued ids count towards the limit"
+        );
     }
 
     /// Drops a given-out id.
@@ -252,6 +272,13 @@ impl Group {
     }
 
     fn admit(&mut self, effects: &mut Effects, now: Now, admission: Admission, join: Join) {
+        debug_assert_ne!(self.phase, Phase::Dead, "a dead group admits nobody");
+        debug_assert!(
+            join.instance
+                .as_ref()
+                .is_none_or(|one| !self.statics.contains_key(one)),
+            "a known instance replaces its member"
+        );
         let Admission { origin, id } = admission;
         debug_assert!(
             !self.pending.contains_key(&id),
@@ -260,6 +287,10 @@ impl Group {
         if self.members.is_empty() {
             self.protocol_type.clone_from(&join.protocol_type);
         }
+        debug_assert_eq!(
+            self.protocol_type, join.protocol_type,
+            "members share a protocol type"
+        );
         self.insert(id.clone(), Member::new(join));
         self.park_join(effects, &id, origin);
         let key = self.session_key(&id);
@@ -309,6 +340,10 @@ impl Group {
     /// Answers a join with the present generation: the first answer was lost.
     fn answer_present(&mut self, effects: &mut Effects, now: Now, origin: Origin, id: &str) {
         debug_assert!(
+            self.members.get(id).is_some_and(Member::is_idle),
+            "a join is parked or answered, never both"
+        );
+        debug_assert!(
             matches!(self.phase, Phase::CompletingRebalance | Phase::Stable),
             "the generation has begun"
         );
@@ -329,6 +364,10 @@ impl Group {
             return;
         };
         answer_parked(effects, &mut member, &old, GroupError::FencedInstance);
+        debug_assert_eq!(
+            member.instance, join.instance,
+            "only the same instance takes over"
+        );
         let is_same = self.protocol_type == join.protocol_type
             && has_same_topics(&member, &join, &self.protocol);
         let can_skip = join.can_skip_assignment;
@@ -370,6 +409,11 @@ impl Group {
 
     /// From v9 a replaced leader is told that the present assignment stands.
     fn skipping_answer(&self, id: &str) -> Joined {
+        debug_assert_eq!(
+            self.phase,
+            Phase::Stable,
+            "only a durable assignment stands"
+        );
         Joined {
             skip_assignment: self.leader.as_deref() == Some(id),
             ..self.joined(id)
@@ -396,6 +440,11 @@ impl Group {
         if member.join != Some(origin) || !is_stable {
             return;
         }
+        debug_assert!(
+            member.instance.is_some(),
+            "only static members are replaced"
+        );
+        debug_assert!(member.sync.is_none(), "a member parks one request");
         member.join = None;
         match outcome {
             Ok(joined) => effects.reply(origin, GroupReply::Joined(Ok(*joined))),

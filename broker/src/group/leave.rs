@@ -22,6 +22,10 @@ impl Group {
         now: Now,
         members: &[(String, Option<String>)],
     ) -> Result<Vec<Result<(), GroupError>>, GroupError> {
+        debug_assert!(
+            !matches!(self.phase, Phase::Consumer | Phase::Streams),
+            "other protocols have their own leave"
+        );
         if self.phase == Phase::Dead {
             return Err(GroupError::NotAvailable);
         }
@@ -49,6 +53,10 @@ impl Group {
             .filter(|_| id.is_empty())
             .and_then(|name| self.statics.get(name));
         if let Some(member) = by_instance.cloned() {
+            debug_assert!(
+                self.members.contains_key(&member),
+                "an instance id names a member"
+            );
             self.expel(effects, &member);
             return Ok(());
         }

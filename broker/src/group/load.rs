@@ -114,6 +114,10 @@ impl Loading {
     /// The later of two commits wins. A transactional commit is ordered by its write, not by its
     /// marker.
     fn commit(&mut self, group: String, key: OffsetKey, loaded: Offset) {
+        debug_assert!(
+            loaded.1 <= WriteId(self.read),
+            "a commit is ordered by its place in the replay"
+        );
         let offsets = self.offsets.entry(group).or_default();
         if offsets.get(&key).is_none_or(|known| known.1 < loaded.1) {
             offsets.insert(key, loaded);
@@ -204,6 +208,11 @@ impl Loading {
             group.recount_memory(effects);
             groups.push(group);
         }
+        debug_assert!(self.offsets.is_empty(), "every commit found its group");
+        debug_assert!(undecided.is_empty(), "every open commit found its group");
+        debug_assert!(self.groups.is_empty(), "every classic group is restored");
+        debug_assert!(self.readers.is_empty(), "every consumer group is restored");
+        debug_assert!(self.streams.is_empty(), "every streams group is restored");
         groups
     }
 }
@@ -216,6 +225,11 @@ fn restore(
     value: GroupValue,
     timestamp: Timestamp,
 ) {
+    debug_assert_eq!(
+        group.phase,
+        Phase::Empty,
+        "the classic record is restored first"
+    );
     group.has_records = true;
     group.protocol_type = value.protocol_type;
     group.generation = value.generation;

@@ -85,6 +85,10 @@ impl OffsetTable {
                 self.apply(key, value, write);
             }
         }
+        debug_assert!(
+            self.bytes >= OFFSET_BYTES * (self.topics.len() + self.undecided.len()),
+            "the remaining offsets stay counted"
+        );
     }
 
     /// Producers of transactions that are not decided.
@@ -104,6 +108,7 @@ impl OffsetTable {
         let Some(entries) = self.topics.get_mut(&key.topic) else {
             return;
         };
+        debug_assert!(!entries.is_empty(), "no topic without offsets is kept");
         if entries
             .get(&key.partition)
             .is_some_and(|entry| entry.write < write)
@@ -125,6 +130,7 @@ impl OffsetTable {
     fn forget_undecided(&mut self, key: &OffsetKey, write: WriteId) {
         let mut freed = 0;
         self.undecided.retain(|_, held| {
+            debug_assert!(!held.is_empty(), "no producer without offsets is kept");
             let is_older = |_: &OffsetKey, entry: &mut OffsetEntry| entry.write < write;
             let old = held.extract_if(key..=key, is_older);
             freed += old.map(|(_, entry)| weight(&entry.value)).sum::<usize>();
@@ -410,6 +416,18 @@ impl Group {
         (origin, transaction): (api::Origin, Option<Identity>),
         plan: CommitPlan,
     ) {
+        debug_assert!(
+            !plan.offsets.is_empty(),
+            "an empty commit is answered without a write"
+        );
+        debug_assert_eq!(
+            plan.results
+                .iter()
+                .filter(|(_, _, result)| result.is_ok())
+                .count(),
+            plan.offsets.len(),
+            "exactly the acknowledged offsets are written"
+        );
         debug_assert_ne!(
             self.phase,
             Phase::Dead,
@@ -423,6 +441,11 @@ impl Group {
             return;
         }
         let record = |(key, value): &(OffsetKey, OffsetValue)| {
+            debug_assert!(
+                value.topic_id.is_some(),
+                "a new commit names its topic's id"
+            );
+            debug_assert!(fits(&value.metadata), "the metadata was bounded");
             records::offset_record(&self.name, &key.topic, key.partition, value)
         };
         let records: Vec<Record> = plan.offsets.iter().map(record).collect();

@@ -62,11 +62,19 @@ impl Groups {
         write: WriteId,
         (partition, offsets): (TopicPartition, Vec<(String, OffsetKey)>),
     ) {
+        debug_assert!(
+            offsets.len() <= super::config::TOMBSTONES_PER_WRITE,
+            "tombstones go in bounded batches"
+        );
         self.forget_offsets(write, &offsets);
         for offset in offsets {
             self.effects.owe(partition, offset, write);
         }
         self.effects.set_owed_timer(now.instant);
+        debug_assert!(
+            self.effects.owed.retry.is_set(),
+            "refused tombstones are retried"
+        );
     }
 
     /// Retries the refused tombstones.
@@ -93,6 +101,7 @@ impl Groups {
         partition: TopicPartition,
         owed: BTreeMap<(String, OffsetKey), WriteId>,
     ) -> Vec<(String, OffsetKey)> {
+        debug_assert!(!owed.is_empty(), "no empty backlog is kept");
         let mut due = Vec::new();
         for ((name, key), write) in owed {
             let Some(group) = self.groups.get_mut(&name) else {

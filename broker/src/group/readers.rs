@@ -162,6 +162,7 @@ impl Readers {
     }
 
     fn reweigh(&mut self, id: &str) {
+        debug_assert!(self.members.contains_key(id), "only members are weighed");
         if let Some(reader) = self.members.get_mut(id) {
             let said = reader.said(id);
             let weight = said + reader.carried();
@@ -187,6 +188,10 @@ impl Readers {
         let old = self.members.insert(id.to_owned(), reader);
         assert!(old.is_none(), "a member is put in once");
         self.reweigh(id);
+        debug_assert!(
+            self.bytes >= READER_BYTES * self.members.len(),
+            "every member is counted"
+        );
     }
 
     /// Removes a member and its records.
@@ -225,10 +230,18 @@ impl Readers {
             self.statics.len() <= self.members.len(),
             "an instance id names a member"
         );
+        debug_assert!(
+            !self.members.is_empty() || self.said == 0,
+            "client data leaves with its member"
+        );
         Some(reader)
     }
 
     fn release(&mut self, number: u64, held: impl IntoIterator<Item = TopicPartition>) {
+        debug_assert!(
+            (1..=self.numbers).contains(&number),
+            "an owner has an issued number"
+        );
         for one in held {
             if self.owners.get(&one) == Some(&number) {
                 self.owners.remove(&one);
@@ -238,6 +251,10 @@ impl Readers {
 
     /// Starts a new group epoch. An epoch without targets absorbs further changes.
     fn begin_epoch(&mut self) {
+        debug_assert!(
+            self.target_epoch <= self.epoch,
+            "targets are never ahead of the group"
+        );
         if self.epoch > self.target_epoch {
             return;
         }

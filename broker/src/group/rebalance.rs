@@ -24,6 +24,10 @@ const POSTPONE_MIN: Duration = Duration::from_secs(1);
 impl Group {
     /// Begins a join phase. Called in `Empty`, `CompletingRebalance` and `Stable`.
     pub(super) fn prepare_rebalance(&mut self, effects: &mut Effects, now: Now) {
+        debug_assert!(
+            !self.rebalance.is_set(),
+            "the last join phase stopped its timer"
+        );
         let was_empty = self.phase == Phase::Empty;
         self.refuse_syncs(effects, now, GroupError::RebalanceInProgress);
         debug_assert!(
@@ -43,6 +47,7 @@ impl Group {
     }
 
     fn begin_initial_delay(&mut self, effects: &mut Effects, now: Now) {
+        debug_assert_eq!(self.members.len(), 1, "the first member starts the delay");
         debug_assert!(self.initial.is_none(), "the initial delay starts once");
         let timeout = self.rebalance_timeout();
         let delay = effects.config.initial_rebalance_delay.min(timeout);
@@ -75,6 +80,7 @@ impl Group {
     }
 
     fn set_sync_timer(&mut self, effects: &mut Effects, now: Instant) {
+        debug_assert!(!self.sync_phase.is_set(), "a sync phase is never extended");
         let due = now.after(self.rebalance_timeout());
         let group = &self.name;
         effects
@@ -111,6 +117,12 @@ impl Group {
         } else if self.elect_leader() {
             self.begin_generation(effects, now);
         } else {
+            debug_assert!(
+                self.members
+                    .values()
+                    .all(|member| member.instance.is_some()),
+                "only static members are waited for"
+            );
             // Only static members that have not come back: their sessions decide.
             let wait = self.rebalance_timeout().max(POSTPONE_MIN);
             self.set_rebalance_timer(effects, now.instant, wait);
@@ -133,6 +145,7 @@ impl Group {
 
     /// Makes sure that the leader has joined; false if no member has.
     fn elect_leader(&mut self) -> bool {
+        debug_assert!(self.leader.is_some(), "a group with members has a leader");
         let has_joined = |id: &String| {
             self.members
                 .get(id)
@@ -153,6 +166,11 @@ impl Group {
     }
 
     fn next_generation(&mut self) {
+        debug_assert_eq!(
+            self.phase,
+            Phase::PreparingRebalance,
+            "a generation follows a join phase"
+        );
         let next = self
             .generation
             .get()
@@ -162,6 +180,7 @@ impl Group {
     }
 
     fn become_empty(&mut self, effects: &mut Effects, now: Now) {
+        debug_assert!(self.members.is_empty(), "an empty group has no members");
         debug_assert!(self.pending_sync.is_empty(), "only members sync");
         self.next_generation();
         self.leader = None;
@@ -177,6 +196,10 @@ impl Group {
     }
 
     fn begin_generation(&mut self, effects: &mut Effects, now: Now) {
+        debug_assert!(
+            self.pending_sync.is_empty(),
+            "no sync of an old generation is awaited"
+        );
         debug_assert!(
             self.members
                 .values()
@@ -199,6 +222,10 @@ impl Group {
                 .is_some_and(|id| self.pending_sync.contains(id)),
             "the leader was asked to assign"
         );
+        debug_assert!(
+            self.members.values().all(Member::is_idle),
+            "every parked join was answered"
+        );
     }
 
     fn answer_join(&mut self, effects: &mut Effects, now: Now, id: &str) {
@@ -214,6 +241,7 @@ impl Group {
         let Some(origin) = member.join.take() else {
             return;
         };
+        debug_assert!(member.sync.is_none(), "a member parks one request");
         member.is_new = false;
         self.pending_sync.insert(id.to_owned());
         self.refresh(effects, now.instant, id);
@@ -230,6 +258,11 @@ impl Group {
             let Some(origin) = member.sync.take() else {
                 continue;
             };
+            debug_assert_eq!(
+                self.phase,
+                Phase::CompletingRebalance,
+                "syncs are parked only in the sync phase"
+            );
             effects.reply(origin, GroupReply::Synced(Err(error)));
             self.refresh(effects, now.instant, &id);
         }
@@ -237,6 +270,7 @@ impl Group {
 
     /// Removes a member and answers its parked requests. The caller calls `after_removal`.
     pub(super) fn expel(&mut self, effects: &mut Effects, id: &str) {
+        debug_assert!(self.members.contains_key(id), "only a member is expelled");
         if let Some(mut member) = self.remove(effects, id) {
             answer_parked(effects, &mut member, id, GroupError::UnknownMember);
         }
@@ -244,6 +278,13 @@ impl Group {
 
     /// Rebalances, or completes the rebalance that waited for the removed members.
     pub(super) fn after_removal(&mut self, effects: &mut Effects, now: Now) {
+        debug_assert!(
+            matches!(
+                self.phase,
+                Phase::PreparingRebalance | Phase::CompletingRebalance | Phase::Stable
+            ),
+            "the group had classic members"
+        );
         match self.phase {
             Phase::Stable | Phase::CompletingRebalance => self.prepare_rebalance(effects, now),
             Phase::PreparingRebalance => self.try_complete_join(effects, now),
@@ -265,6 +306,10 @@ impl Group {
                 .timers
                 .has_passed(deadline, wake_up, now.instant)
             {
+                debug_assert!(
+                    !self.members.contains_key(id),
+                    "a pending id is not a member"
+                );
                 self.pending.remove(id);
                 self.try_complete_join(effects, now);
             }
@@ -274,6 +319,10 @@ impl Group {
                 .timers
                 .has_passed(&mut member.session, wake_up, now.instant)
         {
+            debug_assert!(
+                member.is_new || member.is_idle(),
+                "a parked request suspends the session"
+            );
             self.expel(effects, id);
             self.after_removal(effects, now);
         }

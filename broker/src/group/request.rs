@@ -61,6 +61,10 @@ impl Groups {
 
     /// Creates the group if it is unknown.
     pub(super) fn ensure(&mut self, place: Place, name: &str) -> Result<(), GroupError> {
+        debug_assert!(
+            !self.loading.contains_key(&place.partition),
+            "no group is created during its replay"
+        );
         if self.groups.contains_key(name) {
             return Ok(());
         }
@@ -168,6 +172,10 @@ impl Groups {
                 .reply(origin, GroupReply::OffsetsCommitted(results));
             return;
         }
+        debug_assert!(
+            self.groups.contains_key(&key.group),
+            "a commit without a group would get no answer"
+        );
         if let Some(group) = self.groups.get_mut(&key.group) {
             group.write_commit(&mut self.effects, (origin, producer), plan);
         }

@@ -238,6 +238,17 @@ impl Group {
             self.pending_sync.len() <= self.members.len(),
             "only members sync"
         );
+        debug_assert_eq!(
+            self.rebalance.is_set(),
+            self.phase == Phase::PreparingRebalance,
+            "the join phase has a deadline"
+        );
+        debug_assert_eq!(
+            self.leader.is_none(),
+            self.members.is_empty(),
+            "a group with members has a leader"
+        );
+        debug_assert!(self.expiry.is_set(), "every group can expire");
         let held = self.holds();
         effects.held = effects.held - self.counted + held;
         self.counted = held;
@@ -245,6 +256,10 @@ impl Group {
 
     /// Bytes this group holds.
     pub(super) fn holds(&self) -> usize {
+        debug_assert!(
+            self.members_bytes >= MEMBER_BYTES * self.members.len(),
+            "every member is counted"
+        );
         let given_out = MEMBER_BYTES * self.pending.len();
         let streams = self.streams.as_deref().map_or(0, Streams::bytes);
         let members = self.members_bytes + given_out + self.readers.bytes() + streams;
@@ -253,11 +268,16 @@ impl Group {
 
     /// Subtracts the group from the shard's total before it is dropped.
     pub(super) fn let_go(&mut self, effects: &mut Effects) {
+        debug_assert!(
+            self.counted >= GROUP_BYTES,
+            "a group is counted until it is let go, once"
+        );
         effects.held -= std::mem::take(&mut self.counted);
     }
 
     /// A member holds more or less than before.
     pub(super) fn reweigh(&mut self, id: &str) {
+        debug_assert!(self.members.contains_key(id), "only members are weighed");
         if let Some(member) = self.members.get_mut(id) {
             let weight = member.weigh();
             self.members_bytes = self.members_bytes - member.weight + weight;
@@ -295,12 +315,23 @@ impl Group {
 
     /// Moves to another phase.
     pub(super) fn enter(&mut self, phase: Phase, now: Timestamp) {
+        debug_assert!(
+            self.initial.is_none(),
+            "the initial delay ends with its phase"
+        );
+        debug_assert!(!self.is_assigning, "an assignment ends with its phase");
+        debug_assert!(
+            self.readers.is_empty(),
+            "members of the consumer protocol end with their phase"
+        );
         self.phase.become_next(phase);
         self.since = now;
     }
 
     /// Adds a member; the first one sets the protocol type and leads.
     pub(super) fn insert(&mut self, id: String, member: Member) {
+        debug_assert!(member.is_idle(), "requests are parked only in members");
+        debug_assert!(!member.protocols.is_empty(), "a member offers a protocol");
         assert!(!self.members.contains_key(&id), "a member is inserted once");
         debug_assert_eq!(member.weight, 0, "a new member is not counted yet");
         for (name, _) in &member.protocols {
@@ -314,6 +345,12 @@ impl Group {
         }
         self.members.insert(id.clone(), member);
         self.reweigh(&id);
+        debug_assert!(
+            self.leader
+                .as_ref()
+                .is_some_and(|id| self.members.contains_key(id)),
+            "the leader is a member"
+        );
     }
 
     /// Removes a member. The caller answers its parked requests.
@@ -323,6 +360,11 @@ impl Group {
             .desk
             .timers
             .disarm(&mut member.session, self.session_key(id));
+        debug_assert_eq!(
+            member.weight,
+            member.weigh(),
+            "every change of a member was weighed"
+        );
         self.members_bytes -= std::mem::take(&mut member.weight);
         self.withdraw_support(&member.protocols);
         if let Some(instance) = &member.instance {
@@ -340,11 +382,20 @@ impl Group {
             self.statics.len() <= self.members.len(),
             "an instance id names a member"
         );
+        debug_assert_eq!(
+            self.supported.is_empty(),
+            self.members.is_empty(),
+            "protocols mirror the members"
+        );
         Some(member)
     }
 
     /// Applies the fields of a rejoin.
     pub(super) fn update(&mut self, id: &str, join: Join) {
+        debug_assert!(
+            self.members.len() == 1 || self.protocol_type == join.protocol_type,
+            "members share a protocol type"
+        );
         debug_assert!(self.members.contains_key(id), "the member was validated");
         if self.members.len() == 1 {
             self.protocol_type = join.protocol_type;
@@ -390,6 +441,7 @@ impl Group {
 
     /// Restarts a member's session, unless it has a parked request.
     pub(super) fn refresh(&mut self, effects: &mut Effects, now: Instant, id: &str) {
+        debug_assert!(self.members.contains_key(id), "only a member has a session");
         let Some(member) = self.members.get_mut(id) else {
             return;
         };
@@ -442,6 +494,7 @@ impl Group {
 
     /// The protocol most members want among those that all offer; ties go to the leader's order.
     pub(super) fn select_protocol(&self) -> Option<String> {
+        debug_assert!(!self.members.is_empty(), "a vote needs members");
         let is_candidate = |name: &str| self.supported.get(name) == Some(&self.members.len());
         let mut votes = BTreeMap::<&str, usize>::new();
         for member in self.members.values() {
@@ -486,6 +539,10 @@ impl Group {
     /// Answer to a join in the present generation. Only the leader gets the members.
     pub(super) fn joined(&self, id: &str) -> Joined {
         debug_assert!(
+            matches!(self.phase, Phase::CompletingRebalance | Phase::Stable),
+            "the generation has begun"
+        );
+        debug_assert!(
             self.members.contains_key(id),
             "only a member learns the generation"
         );
@@ -517,6 +574,16 @@ impl Group {
     ///
     /// Members without a leader indicate a rebalance, which resumes after a restart.
     pub(super) fn record(&self, assignments: Option<&BTreeMap<String, Bytes>>) -> Record {
+        debug_assert!(self.has_records, "a stored group will need a tombstone");
+        debug_assert_eq!(
+            assignments.is_some(),
+            self.is_assigning,
+            "no record overtakes a pending assignment"
+        );
+        debug_assert!(
+            !matches!(self.phase, Phase::Consumer | Phase::Streams | Phase::Dead),
+            "only a live classic group has this record"
+        );
         let member = |(id, member): (&String, &Member)| MemberValue {
             id: id.clone(),
             instance: member.instance.clone(),

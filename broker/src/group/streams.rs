@@ -194,6 +194,10 @@ impl Streams {
         self.changed.extend(Piece::of_member(id));
         let old = self.members.insert(id.to_owned(), thread);
         assert!(old.is_none(), "a member is inserted once");
+        debug_assert!(
+            self.said >= THREAD_BYTES * self.members.len(),
+            "every member is counted"
+        );
     }
 
     /// Takes a member out of all indexes. Its timers go on.
@@ -208,6 +212,13 @@ impl Streams {
         if thread.profile.endpoint.is_some() {
             self.reroute();
         }
+        debug_assert_eq!(
+            thread.weight,
+            self.profile_weight(id, &thread.profile)
+                + offsets_weight(&thread.offsets)
+                + offsets_weight(&thread.end_offsets),
+            "every change of a member was weighed"
+        );
         self.said -= thread.weight;
         self.changed.extend(Piece::of_member(id));
         debug_assert!(
@@ -217,6 +228,10 @@ impl Streams {
         debug_assert!(
             self.statics.len() <= self.members.len(),
             "an instance id names a member"
+        );
+        debug_assert!(
+            !self.members.is_empty() || self.holders.len() == 0,
+            "only members hold tasks"
         );
         Some(thread)
     }
@@ -231,11 +246,13 @@ impl Streams {
 
     /// Removes a member for good. The others share its tasks.
     fn dismiss(&mut self, effects: &mut Effects, id: &str) {
+        debug_assert!(self.members.contains_key(id), "only a member is dismissed");
         if self.remove(effects, id).is_some() {
             self.begin_epoch();
             self.end_shutdown();
         }
         if self.members.is_empty() {
+            debug_assert!(self.shutdown.is_none(), "an empty group can start again");
             self.reserved = 0;
         }
     }
@@ -250,6 +267,10 @@ impl Streams {
 
     /// Asks for new targets. An epoch without targets absorbs further changes.
     fn begin_epoch(&mut self) {
+        debug_assert!(
+            self.target_epoch <= self.epoch,
+            "targets are never ahead of the group"
+        );
         if self.epoch == self.target_epoch {
             self.epoch = Generation::new(self.epoch.get().saturating_add(1));
         }

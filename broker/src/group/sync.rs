@@ -82,6 +82,15 @@ impl Group {
     }
 
     fn synced(&self, id: &str) -> Synced {
+        debug_assert_eq!(
+            self.phase,
+            Phase::Stable,
+            "only a durable assignment is shown"
+        );
+        debug_assert!(
+            self.members.contains_key(id),
+            "only a member gets an assignment"
+        );
         let assignment = self.members.get(id).map(|member| member.assignment.clone());
         Synced {
             protocol_type: self.protocol_type.clone(),
@@ -92,6 +101,13 @@ impl Group {
 
     /// Writes the leader's assignment; members it left out get none, ids it made up are ignored.
     fn assign(&mut self, effects: &mut Effects, now: Now, assignments: Vec<(String, Bytes)>) {
+        debug_assert!(
+            self.leader
+                .as_ref()
+                .and_then(|id| self.members.get(id))
+                .is_some_and(|leader| leader.sync.is_some()),
+            "the leader waits for its own assignment"
+        );
         debug_assert_eq!(
             self.phase,
             Phase::CompletingRebalance,
@@ -154,6 +170,10 @@ impl Group {
             self.refresh(effects, now.instant, &id);
             effects.reply(origin, GroupReply::Synced(Ok(synced)));
         }
+        debug_assert!(
+            self.members.values().all(|member| member.is_idle()),
+            "every parked sync was answered"
+        );
     }
 
     /// The assignment could not be written: all members must rejoin.
@@ -176,6 +196,7 @@ impl Group {
         );
         self.refuse_syncs(effects, now, error);
         self.prepare_rebalance(effects, now);
+        debug_assert!(!self.is_assigning, "a failed assignment is not awaited");
     }
 
     fn is_awaiting(&self, generation: Generation) -> bool {
@@ -194,6 +215,11 @@ impl Group {
         now: Now,
         key: &MemberKey,
     ) -> Result<(), GroupError> {
+        debug_assert_ne!(
+            self.phase,
+            Phase::Consumer,
+            "converted members have their own heartbeat"
+        );
         if self.phase == Phase::Dead {
             return Err(GroupError::NotAvailable);
         }

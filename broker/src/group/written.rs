@@ -197,6 +197,7 @@ impl Groups {
 
     /// Carries out tombstones in memory.
     pub(super) fn forget_offsets(&mut self, write: WriteId, offsets: &[(String, OffsetKey)]) {
+        debug_assert!(!offsets.is_empty(), "a reported batch had a tombstone");
         for (group, key) in offsets {
             if let Some(group) = self.groups.get_mut(group) {
                 group.offsets.forget(key, write);
@@ -288,5 +289,11 @@ impl Group {
             .desk
             .timers
             .disarm(&mut self.expiry, TimerKey::Expiry { group: group() });
+        debug_assert_eq!(
+            self.member_count(),
+            0,
+            "no member keeps a timer or a request"
+        );
+        debug_assert!(self.pending.is_empty(), "no issued id keeps a timer");
     }
 }

@@ -95,6 +95,10 @@ impl Budget {
         let (guesses, network) = self.read(now, guesser);
         let own = guesses.not_before.since(now);
         let (word, bit) = guesser.seat();
+        debug_assert!(
+            !guesser.is_jwt || network.suspects == [0; 4],
+            "a JWT does not wait for its network"
+        );
         if network.suspects[word] & bit == 0 || self.trusted.get(now, guesser).is_some() {
             return own;
         }
@@ -122,6 +126,10 @@ impl Budget {
             network.restored_at = network.restored_at.max(now).after(NETWORK_PAUSE);
             network.suspects[word] |= bit;
         });
+        debug_assert!(
+            self.read(now, &guesser).0.count > 0,
+            "a guess counts before it is checked"
+        );
         Charge {
             guesser,
             was_suspect,
@@ -145,6 +153,10 @@ impl Budget {
     /// The guess was wrong.
     pub(super) fn confirm(&mut self, now: Instant, charge: &Charge) {
         self.change(now, charge.guesser, |guesses, _| guesses.has_failed = true);
+        debug_assert!(
+            self.has_failed(now, &charge.guesser),
+            "a failure is read from the table that it was written to"
+        );
     }
 
     pub(super) fn trust(&mut self, now: Instant, guesser: Guesser) {
@@ -154,6 +166,11 @@ impl Budget {
     }
 
     fn read(&self, now: Instant, guesser: &Guesser) -> (Guesses, Network) {
+        debug_assert_eq!(
+            guesser.address,
+            guesser.address.to_canonical(),
+            "an address has one budget however it is written"
+        );
         if guesser.is_jwt {
             let guesses = self.jwts.get(now, guesser).copied();
             return (guesses.unwrap_or_default(), Network::default());

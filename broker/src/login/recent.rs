@@ -21,6 +21,7 @@ pub(super) struct Recent<K, V> {
 
 impl<K: Ord, V> Recent<K, V> {
     pub(super) const fn new(lifetime: Duration) -> Self {
+        debug_assert!(!lifetime.is_zero(), "an entry can be found");
         Self {
             lifetime,
             young: BTreeMap::new(),
@@ -29,6 +30,10 @@ impl<K: Ord, V> Recent<K, V> {
     }
 
     pub(super) fn get(&self, now: Instant, key: &K) -> Option<&V> {
+        debug_assert!(
+            self.old.is_empty() || self.old.len() == GENERATION_MAX,
+            "only a full generation is retired"
+        );
         let (written, value) = self.young.get(key).or_else(|| self.old.get(key))?;
         (now.since(*written) < self.lifetime).then_some(value)
     }

@@ -50,12 +50,28 @@ impl Logins {
         match request {
             TokenRequest::Create(new) => {
                 let view = describe(now, image, asker, new)?;
+                debug_assert!(
+                    asker
+                        .principal
+                        .expires_ms
+                        .is_none_or(|end| view.expires_ms <= end),
+                    "a token does not outlast the credential of its creator"
+                );
                 Ok((TokenReply::Work(self.mint(view)), None))
             }
             TokenRequest::Store(minted) => {
                 let minted = minted.take::<Minted>();
                 let minted = minted.filter(|(token, _)| manages(asker, &token.view.user));
                 let (token, text) = minted.ok_or(TokenError::Denied)?;
+                debug_assert!(
+                    api::token::id_of(text.expose()) == Some(token.view.id.as_str()),
+                    "a login finds the token by its text"
+                );
+                debug_assert_eq!(
+                    token.verifiers.verifiers().count(),
+                    2,
+                    "a token works with both hashes"
+                );
                 let reply = TokenReply::Created(Box::new(token.view.clone()), text);
                 Ok((reply, Some(MetadataCommand::CreateToken(token))))
             }
@@ -86,12 +102,22 @@ impl Logins {
     /// Generates the token. The job hashes it like a password, so that every SCRAM client can log
     /// in with it.
     fn mint(&mut self, mut view: TokenView) -> Job {
+        debug_assert!(view.id.is_empty(), "the id comes from the text");
+        debug_assert!(
+            view.creator.len() <= USER_BYTES_MAX,
+            "the decoder accepts the creator"
+        );
+        debug_assert!(
+            view.roles.len() <= crate::metadata::acls::ROLES_PER_USER_MAX,
+            "every role of a token counts in a decision"
+        );
         let [first, second, salt_256, salt_512] = std::array::from_fn(|_| self.random.draw());
         let drawn = first
             .into_iter()
             .chain(second)
             .map(|byte| ALPHABET[usize::from(byte) % ALPHABET.len()]);
         let text: Vec<u8> = PREFIX.bytes().chain(drawn).take(TOKEN_CHARS).collect();
+        debug_assert_eq!(text.len(), TOKEN_CHARS, "enough random bytes were drawn");
         view.id = text
             .iter()
             .take(ID_CHARS)
@@ -139,6 +165,10 @@ fn describe(
     asker: &Asker,
     new: NewToken,
 ) -> Result<TokenView, TokenError> {
+    debug_assert!(
+        asker.principal.proof != Proof::AccessToken,
+        "a token makes no other token"
+    );
     let creator = &*asker.principal.user;
     let user = new.user.unwrap_or_else(|| creator.to_owned());
     if !manages(asker, &user) {

@@ -93,6 +93,11 @@ impl AclTable {
         }
         self.count += 1;
         self.edition += 1;
+        debug_assert!(self.count <= ACLS_MAX, "the entries are bounded");
+        debug_assert!(
+            self.by_principal.size() <= self.count,
+            "every principal holds an entry"
+        );
         debug_assert!(self.contains(&acl), "an inserted entry is found");
         Ok(())
     }
@@ -114,6 +119,10 @@ impl AclTable {
         release(&mut self.memberships, acl);
         self.count -= 1;
         self.edition += 1;
+        debug_assert!(
+            self.memberships.size() <= self.by_principal.size(),
+            "a membership is also indexed by its principal"
+        );
         debug_assert!(!self.contains(acl), "a removed entry grants nothing");
         debug_assert!(
             self.count > 0 || self.by_principal.is_empty(),
@@ -128,7 +137,16 @@ impl AclTable {
     }
 
     fn check_room(&self, acl: &Acl) -> Result<(), MetadataError> {
+        debug_assert!(!self.contains(acl), "an entry that exists needs no room");
         let count = |holders: &Holders| holders.get(&acl.principal).map_or(0, Set::size);
+        debug_assert!(
+            count(&self.by_principal) <= ACLS_PER_PRINCIPAL_MAX,
+            "the entries of a principal are bounded"
+        );
+        debug_assert!(
+            count(&self.memberships) <= ROLES_PER_USER_MAX,
+            "the roles of a user are bounded"
+        );
         let what = if self.count >= ACLS_MAX {
             format!("the cluster has {ACLS_MAX} ACL entries; use prefixes or roles")
         } else if count(&self.by_principal) >= ACLS_PER_PRINCIPAL_MAX {
@@ -164,6 +182,7 @@ impl AclTable {
             loop {
                 let before = (Bound::Unbounded, Bound::Included(name));
                 let (key, holders) = prefixes?.range::<str, _>(before).next_back()?;
+                debug_assert!(!holders.is_empty(), "a prefix leaves with its last entry");
                 let shared = key
                     .bytes()
                     .zip(name.bytes())
@@ -219,6 +238,7 @@ fn held<'a>(holders: &'a Holders, principal: &str) -> impl Iterator<Item = &'a A
 
 fn hold(holders: &mut Holders, acl: &Arc<Acl>) {
     let acls = holders.get(&acl.principal).cloned().unwrap_or_default();
+    debug_assert!(!acls.contains(acl), "a new entry is in no index yet");
     holders.insert_mut(acl.principal.clone(), acls.insert(Arc::clone(acl)));
 }
 

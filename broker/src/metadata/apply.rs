@@ -55,6 +55,24 @@ impl StateMachine {
             changes: Vec::new(),
         };
         let result = next.run(command);
+        debug_assert_eq!(next.image.index, index, "no command moves the index");
+        debug_assert!(
+            next.image.producer_id_next >= image.producer_id_next,
+            "no producer id is handed out twice"
+        );
+        debug_assert!(
+            image.decoys.secret.is_none() || next.image.decoys.secret == image.decoys.secret,
+            "the secret of the decoys never changes"
+        );
+        debug_assert!(
+            next.image.acls.edition() == image.acls.edition()
+                || next.changes.contains(&Change::AclsChanged),
+            "the guards hear of every change of rights"
+        );
+        debug_assert!(
+            next.image.partitions == image.partitions || !next.changes.is_empty(),
+            "the cores hear of partitions that come or go"
+        );
         (next.image, result, next.changes)
     }
 }
@@ -160,6 +178,10 @@ impl Step {
                 registered_at,
             },
         );
+        debug_assert!(
+            self.image.brokers.size() <= BROKERS_MAX,
+            "the brokers are bounded"
+        );
         self.changes.push(Change::BrokersChanged);
         // The same process registering again (a new address) lost nothing in between.
         if stop == CleanStop::No && !is_same_process {
@@ -170,6 +192,11 @@ impl Step {
 
     /// Consumers detect a truncated log only by a new epoch.  spec: KIP-320
     fn bump_epochs_led_by(&mut self, broker: BrokerId) {
+        debug_assert_eq!(
+            self.image.broker(broker).map(|state| state.registered_at),
+            Some(self.image.index),
+            "epochs rise in the entry that registers the broker"
+        );
         let led: Vec<Arc<TopicState>> = self
             .image
             .topics()
@@ -227,6 +254,10 @@ impl Step {
         self.image
             .check_partitions_of(owner, spec.assignment.len())?;
         self.create(spec)?;
+        debug_assert!(
+            self.image.creator(spec.id).is_none(),
+            "a new topic counts for nobody yet"
+        );
         self.image.owners.add(owner, spec.id, spec.assignment.len());
         Ok(())
     }
@@ -257,6 +288,10 @@ impl Step {
             self.image.audit_heads.insert_mut(broker, head.to_owned());
             self.changes.push(Change::AuditHeadChanged);
         }
+        debug_assert!(
+            self.image.audit_heads.size() <= self.image.brokers.size(),
+            "only registered brokers have heads"
+        );
         MetadataResult::Each(Vec::new())
     }
 
@@ -376,6 +411,10 @@ impl Step {
         if let Some(mark) = topic.configs.get(mirrors::MARK) {
             configs.insert(mirrors::MARK.to_owned(), mark.clone());
         }
+        debug_assert!(
+            topic.mirror().is_none() || configs.contains_key(mirrors::MARK),
+            "only a release opens a mirrored topic"
+        );
         if configs == topic.configs {
             return Ok(());
         }
@@ -411,6 +450,10 @@ impl Step {
         } else {
             self.image.broker_configs.insert_mut(broker, configs);
         }
+        debug_assert!(
+            self.image.broker_configs.size() <= BROKERS_MAX + 1,
+            "there is room for each broker and for the defaults"
+        );
         self.changes.push(Change::BrokersChanged);
         Ok(())
     }
@@ -454,6 +497,7 @@ fn alter_named(
     } else {
         all.insert_mut(name.clone(), configs);
     }
+    debug_assert!(all.size() <= names_max, "the configured names are bounded");
     Ok(())
 }
 
@@ -472,6 +516,11 @@ impl From<bool> for CleanStop {
 
 /// The error for two names that differ in `.` and `_` only.
 pub(super) fn collision(name: &str, other: &str) -> MetadataError {
+    debug_assert_eq!(
+        names::fold(name),
+        names::fold(other),
+        "colliding names fold alike"
+    );
     MetadataError::InvalidTopic(format!(
         "topic '{name}' collides with existing topic '{other}'"
     ))
@@ -519,6 +568,7 @@ pub(super) fn check_partition_count(count: usize) -> Result<(), MetadataError> {
 }
 
 fn new_partition(replicas: &[BrokerId]) -> PartitionState {
+    debug_assert!(!replicas.is_empty(), "the assignment was checked");
     PartitionState {
         replicas: replicas.to_vec(),
         isr: replicas.to_vec(),

@@ -135,6 +135,7 @@ impl KeyDef {
     }
 
     const fn defaults_from(self, synonyms: &'static [Synonym]) -> Self {
+        debug_assert!(self.synonyms.is_empty(), "a key has one list of synonyms");
         Self { synonyms, ..self }
     }
 
@@ -185,6 +186,10 @@ pub fn broker_keys() -> Vec<KeyDef> {
     let derived = topic_keys().iter().flat_map(derived_keys);
     let mut all: Vec<KeyDef> = broker_keys::KEYS.iter().copied().chain(derived).collect();
     all.sort_by_key(|def| def.name);
+    debug_assert!(
+        all.is_sorted_by(|a, b| a.name < b.name),
+        "a broker key is defined once"
+    );
     all
 }
 

@@ -24,6 +24,10 @@ pub(super) struct Decoys {
 impl Decoys {
     pub(super) fn forget(&mut self, hash: Hash, verifier: &Verifier) {
         let key = (verifier.shape(), hash);
+        debug_assert!(
+            self.shapes.contains_key(&key),
+            "every stored verifier was counted"
+        );
         match self.shapes.get(&key).copied() {
             Some(count @ 2..) => self.shapes.insert_mut(key, count - 1),
             _ => drop(self.shapes.remove_mut(&key)),
@@ -58,6 +62,15 @@ impl Image {
     /// A verifier that no password fits, and that looks like those of most users.
     #[must_use]
     pub fn decoy(&self, hash: Hash, name: &str) -> Verifier {
+        debug_assert!(
+            self.users.is_empty() || self.decoys.secret.is_some(),
+            "decoys are unpredictable once there is a user to hide"
+        );
+        debug_assert_eq!(
+            self.users.is_empty(),
+            self.decoys.shapes.is_empty(),
+            "shapes come and go with users"
+        );
         let shapes = self.decoys.shapes.iter().take(SHAPES_MAX);
         let usual = shapes
             .filter(|((_, of), _)| *of == hash)

@@ -128,12 +128,21 @@ impl Image {
     /// Number of topics.
     #[must_use]
     pub fn topic_count(&self) -> usize {
+        debug_assert_eq!(
+            self.by_id.size(),
+            self.by_name.size(),
+            "every topic has an id and a name"
+        );
         self.by_id.size()
     }
 
     /// Number of partitions of all topics.
     #[must_use]
     pub fn partition_count(&self) -> u64 {
+        debug_assert!(
+            self.partitions >= self.by_id.size() as u64,
+            "every topic counts with a partition at least"
+        );
         self.partitions
     }
 
@@ -236,11 +245,28 @@ impl Image {
 
     /// Inserts a topic, or replaces its state (same id and name).
     pub(super) fn put_topic(&mut self, topic: TopicState) {
+        debug_assert!(!topic.id.is_none(), "a stored topic has an id");
+        debug_assert!(
+            !self.is_deleted(topic.id),
+            "a deleted id names no live topic"
+        );
+        debug_assert!(!topic.partitions.is_empty(), "a topic has a partition");
         if let Some(old) = self.by_id.get(&topic.id) {
             assert!(old.name == topic.name, "a topic changed its name");
             debug_assert!(
                 old.partitions.len() <= topic.partitions.len(),
                 "partitions are never removed"
+            );
+            debug_assert_eq!(
+                old.is_internal, topic.is_internal,
+                "a topic is internal for ever or never"
+            );
+            debug_assert!(
+                old.partitions
+                    .iter()
+                    .zip(&topic.partitions)
+                    .all(|(old, new)| old.leader_epoch <= new.leader_epoch),
+                "leader epochs never fall"
             );
             self.partitions -= old.partitions.len() as u64;
         }
@@ -257,10 +283,23 @@ impl Image {
             self.by_name.size(),
             "topic names do not collide"
         );
+        debug_assert!(
+            self.partitions <= super::apply::PARTITIONS_MAX,
+            "the caller checked the room for partitions"
+        );
+        debug_assert!(
+            self.by_id.size() <= model::limits::TOPICS_MAX,
+            "the caller checked the room for topics"
+        );
     }
 
     /// Removes a topic and remembers its id as deleted at `index`.
     pub(super) fn remove_topic(&mut self, topic: &TopicState, index: MetaIndex) {
+        debug_assert_eq!(
+            self.topic(topic.id).map(|stored| stored.partitions.len()),
+            Some(topic.partitions.len()),
+            "a topic leaves with the partitions that were counted"
+        );
         assert!(self.by_id.remove_mut(&topic.id), "removed topic was there");
         assert!(
             self.by_name.remove_mut(&topic.name),
@@ -283,6 +322,8 @@ impl Image {
 
     /// Remembers a deleted id; forgets the oldest beyond [`TOMBSTONES_MAX`].
     pub(super) fn put_tombstone(&mut self, id: TopicId, index: MetaIndex) {
+        debug_assert!(self.topic(id).is_none(), "a live topic gets no tombstone");
+        debug_assert!(!self.is_deleted(id), "an id is deleted once");
         self.tombstones.insert_mut(id, index);
         self.tombstone_order.insert_mut((index, id));
         if self.tombstones.size() > TOMBSTONES_MAX
@@ -294,6 +335,10 @@ impl Image {
         debug_assert!(
             self.tombstones.size() <= self.tombstone_order.size(),
             "every tombstone can be evicted"
+        );
+        debug_assert!(
+            self.tombstones.size() <= TOMBSTONES_MAX,
+            "the tombstones are bounded"
         );
     }
 }

@@ -46,6 +46,10 @@ pub fn audit_topic() -> NewTopic {
 }
 
 fn topic(name: &str, partitions: u32) -> NewTopic {
+    debug_assert!(
+        super::is_internal(name),
+        "clients cannot write a topic of this name"
+    );
     let pair = |(key, value): (&str, &str)| (key.to_owned(), Some(value.to_owned()));
     NewTopic {
         name: name.to_owned(),

@@ -37,6 +37,10 @@ impl TopicState {
     }
 
     pub(super) fn raise_epoch(&mut self, epoch: LeaderEpoch) {
+        debug_assert!(
+            self.mirror().is_some(),
+            "only a mirrored topic follows foreign epochs"
+        );
         for state in &mut self.partitions {
             state.leader_epoch = state.leader_epoch.max(epoch);
         }
@@ -47,6 +51,10 @@ impl TopicState {
         assert!(mark.is_some(), "only a mirrored topic is released");
         for state in &mut self.partitions {
             let next = (state.leader_epoch.get() / TERM_EPOCHS + 1).saturating_mul(TERM_EPOCHS);
+            debug_assert!(
+                next > state.leader_epoch.get(),
+                "a release starts a later term"
+            );
             state.leader_epoch = LeaderEpoch::new(next.min(i32::MAX.cast_unsigned()));
         }
     }
@@ -68,6 +76,10 @@ impl Image {
             self.producer_id_next = u64::from(drawn % PRODUCER_RANGES + 1) * PRODUCER_RANGE_IDS;
         }
         assert!(self.producer_id_floor() > 0);
+        debug_assert!(
+            i64::try_from(self.producer_id_next).is_ok(),
+            "every range has ids that fit the wire"
+        );
     }
 }
 
@@ -98,6 +110,10 @@ pub fn plan_mirror(
                 source
             };
             let mut spec = plan_create(image, config, &topic, id)?;
+            debug_assert!(
+                spec.configs.iter().all(|(key, _)| key != MARK),
+                "no request sets the mark"
+            );
             spec.configs
                 .push((MARK.to_owned(), format!("{source} {mirror}")));
             let [a, b, c, d, ..] = prng.bytes16();

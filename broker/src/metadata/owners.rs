@@ -22,6 +22,11 @@ pub(super) struct Owners {
 impl Owners {
     /// Counts new partitions of a topic.
     pub(super) fn add(&mut self, owner: &str, topic: TopicId, partitions: usize) {
+        debug_assert!(partitions > 0, "no count of zero is kept");
+        debug_assert!(
+            self.topics.get(&topic).is_none_or(|known| known == owner),
+            "a topic keeps its creator"
+        );
         self.topics.insert_mut(topic, owner.to_owned());
         self.partitions
             .insert_mut(owner.to_owned(), self.count(owner) + partitions);
@@ -42,6 +47,10 @@ impl Owners {
             0 => _ = self.partitions.remove_mut(&owner),
             rest => self.partitions.insert_mut(owner, rest),
         }
+        debug_assert!(
+            self.partitions.size() <= self.topics.size(),
+            "a count leaves with the last topic of its user"
+        );
     }
 
     fn count(&self, owner: &str) -> usize {

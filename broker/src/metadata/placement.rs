@@ -28,6 +28,7 @@ pub struct Spread {
 pub fn assign(brokers: &[BrokerId], spread: Spread) -> Vec<Vec<BrokerId>> {
     let wanted = usize::from(spread.replicas);
     assert!(wanted <= brokers.len(), "fewer brokers than replicas");
+    debug_assert!(wanted > 0, "a partition gets a replica");
     let start = spread
         .topic
         .as_bytes()

@@ -69,6 +69,10 @@ fn plan_one(
             manual(image, topic)?
         }
     };
+    debug_assert!(
+        check_assignment(&assignment).is_ok(),
+        "a planned assignment applies"
+    );
     room.topics -= 1;
     room.partitions -= assignment.len() as u64;
     let is_internal = names::is_internal(&topic.name);
@@ -210,6 +214,15 @@ pub fn plan_create_partitions(
                 return Err(MetadataError::InvalidRequest(what));
             }
             let added = plan_added(image, &room, wanted)?;
+            debug_assert_eq!(
+                added.2 as usize + added.1.len(),
+                wanted.1 as usize,
+                "old and new partitions make the total that was asked for"
+            );
+            debug_assert!(
+                check_assignment(&added.1).is_ok(),
+                "planned partitions apply"
+            );
             room.partitions -= added.1.len() as u64;
             Ok(added)
         })
@@ -264,6 +277,10 @@ fn automatic(
     topic: &NewTopic,
     id: TopicId,
 ) -> Result<Vec<Vec<BrokerId>>, MetadataError> {
+    debug_assert!(
+        topic.assignment.is_empty(),
+        "a manual assignment is never overridden"
+    );
     let Lookup { image, config } = lookup;
     let count = topic.partitions.unwrap_or(config.partitions_default);
     check_partition_count(count as usize)?;
@@ -274,6 +291,7 @@ fn automatic(
         .replication_factor
         .unwrap_or(config.replication_factor_default);
     let replicas = replication_factor(wanted, brokers.len(), config)?;
+    debug_assert!(replicas <= wanted, "clamping never adds replicas");
     Ok(assign(
         &brokers,
         Spread {
@@ -290,6 +308,10 @@ fn replication_factor(
     brokers: usize,
     config: &BrokerConfig,
 ) -> Result<u16, MetadataError> {
+    debug_assert!(
+        brokers > 0,
+        "the caller checked that a broker is registered"
+    );
     if wanted == 0 {
         let what = "it must be at least 1".to_owned();
         return Err(MetadataError::InvalidReplicationFactor(what));
@@ -394,6 +416,10 @@ pub(super) fn fresh_id(image: &Image, prng: &mut Prng) -> TopicId {
 
 fn is_repeated<T: Ord>(sorted: &[T], wanted: T) -> bool {
     let first = sorted.partition_point(|item| *item < wanted);
+    debug_assert!(
+        sorted.get(first) == Some(&wanted),
+        "the list is sorted and holds every element of the request"
+    );
     sorted
         .get(first + 1)
         .is_some_and(|second| *second == wanted)

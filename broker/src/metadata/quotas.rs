@@ -70,6 +70,10 @@ impl QuotaTable {
         assert!(quota.is_total(), "rates are charged to accounts");
         let of = |whom| self.entities.get(&QuotaEntity::User(whom))?.get(&quota);
         let limit = of(Whom::Named(user.to_owned())).or_else(|| of(Whom::Others))?;
+        debug_assert!(
+            quota != Quota::StoredBytes || self.limits_stored_bytes(),
+            "every limit on stored bytes is counted"
+        );
         Some(limit.get() as u64)
     }
 
@@ -144,6 +148,10 @@ impl QuotaTable {
             self.storing <= self.entities.size(),
             "only entities limit stored bytes"
         );
+        debug_assert!(
+            self.entities.size() <= ENTITIES_MAX,
+            "the entities are bounded"
+        );
         Ok(true)
     }
 
@@ -158,6 +166,11 @@ impl QuotaTable {
             let Some(values) = self.entities.get(&entity) else {
                 continue;
             };
+            debug_assert!(!values.is_empty(), "an entity leaves with its last quota");
+            debug_assert!(
+                self.limits_work() || !values.contains_key(&Quota::Work),
+                "every limit on request time is counted"
+            );
             for (quota, rate) in values {
                 let place = match quota {
                     Quota::Produced => &mut accounts.produced,

@@ -49,6 +49,14 @@ impl Image {
         }
         let skipped = PRODUCER_IDS_SKIPPED_MIN + (u64::from(restoring.random) << 4);
         image.producer_id_next = (self.producer_id_next + skipped).min(i64::MAX.cast_unsigned());
+        debug_assert!(
+            image.producer_id_next >= self.producer_id_next,
+            "a restore repeats no producer id"
+        );
+        debug_assert!(
+            image.topic_count() <= restoring.topics.len(),
+            "only the chosen topics are restored"
+        );
         image
     }
 }
@@ -59,6 +67,10 @@ fn restored_topic(saved: &TopicState, restoring: &Restoring) -> TopicState {
     topic.configs.remove(mirrors::MARK);
     for partition in &mut topic.partitions {
         let next = (partition.leader_epoch.get() + 1).next_multiple_of(EPOCH_STEP);
+        debug_assert!(
+            next > partition.leader_epoch.get(),
+            "a restore starts a later term"
+        );
         partition.leader_epoch = LeaderEpoch::new(next.min(i32::MAX.cast_unsigned()));
     }
     if restoring.lifts_retention && !topic.is_internal {

@@ -7,6 +7,7 @@
 
 use std::num::NonZeroU64;
 
+use api::metadata::ConfigType;
 use model::batch::{Compression, Packing};
 use model::limits;
 use storage::{Compaction, Durability, LogConfig};
@@ -146,6 +147,13 @@ impl Values<'_> {
     }
 
     fn number(&self, name: &str) -> i64 {
+        debug_assert!(
+            matches!(
+                def(name).kind,
+                ConfigType::Short | ConfigType::Int | ConfigType::Long
+            ),
+            "only whole numbers are read as such"
+        );
         let parsed = self.text(name).parse().ok();
         parsed
             .or_else(|| def(name).default?.parse().ok())

@@ -43,6 +43,7 @@ impl Tokens {
 
     pub(super) fn remove(&mut self, id: &str) {
         if let Some(token) = self.by_id.get(id) {
+            debug_assert_eq!(token.view.id, id, "a token is stored under its id");
             self.by_user
                 .remove_mut(&(token.view.user.clone(), id.to_owned()));
             self.by_id.remove_mut(id);
@@ -56,6 +57,7 @@ impl Tokens {
 
     pub(super) fn remove_of(&mut self, user: &str, is_meant: impl Fn(&&Token) -> bool) {
         for token in self.clone().of(user).filter(is_meant) {
+            debug_assert_eq!(token.view.user, user, "a token is indexed by its user");
             self.remove(&token.view.id);
         }
     }
@@ -111,6 +113,10 @@ impl Image {
             self.tokens.by_id.size(),
             self.tokens.by_user.size(),
             "a token is in both indexes"
+        );
+        debug_assert!(
+            self.tokens.by_id.size() <= TOKENS_MAX,
+            "the tokens are bounded"
         );
         Ok(())
     }

@@ -154,6 +154,10 @@ impl Image {
 
     pub(super) fn alter_user(&mut self, change: &UserChange) -> Result<(), MetadataError> {
         let known = self.users.get(&change.user);
+        debug_assert!(
+            known.is_some() || self.tokens_of(&change.user).next().is_none(),
+            "a new user inherits no token"
+        );
         if known.is_none() && change.verifier.is_none() {
             return Err(MetadataError::UnknownCredential);
         }
@@ -179,6 +183,13 @@ impl Image {
         } else {
             self.users.insert_mut(change.user.clone(), user);
         }
+        debug_assert!(self.users.size() <= USERS_MAX, "the users are bounded");
+        debug_assert!(
+            self.user(&change.user)
+                .and_then(|user| user.verifier(change.hash))
+                == change.verifier.as_ref(),
+            "a login finds the new verifier and not the old one"
+        );
         Ok(())
     }
 }

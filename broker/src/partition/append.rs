@@ -190,12 +190,25 @@ impl AppendRules {
             return Ok(None);
         };
         let info = BatchInfo::parse_header(&batch)?;
+        debug_assert_eq!(
+            info.compression, packing.codec,
+            "the batch has the topic's codec"
+        );
+        debug_assert_eq!(
+            info.len(),
+            batch.len(),
+            "the header describes the new batch"
+        );
         self.check_size(&info)?;
         Ok(Some((batch, info)))
     }
 
     /// Inspects the records, if required.
     fn inspect_records(&self, examined: Examined<'_>) -> Result<Option<TimeSpan>, AppendError> {
+        debug_assert!(
+            !examined.info.is_control,
+            "control batches are refused before inspection"
+        );
         let is_demanded = examined.info.compression == Compression::None
             || self.depth == Depth::All
             || self.keys == KeyRule::Required;
@@ -216,6 +229,10 @@ impl AppendRules {
     }
 
     fn walk(&self, examined: Examined<'_>) -> Result<TimeSpan, AppendError> {
+        debug_assert!(
+            examined.info.bytes <= self.batch_bytes_max,
+            "the size is checked before records are read"
+        );
         let Examined {
             batch,
             info,
@@ -235,6 +252,16 @@ impl AppendRules {
     }
     /// As [`Self::walk`], for a batch whose header claims a time that the topic does not accept.
     fn walk_late(&self, examined: Examined<'_>, timestamp: i64) -> Result<TimeSpan, AppendError> {
+        debug_assert_ne!(
+            examined.info.compression,
+            Compression::None,
+            "uncompressed records were already inspected"
+        );
+        debug_assert_ne!(
+            self.keys,
+            KeyRule::Required,
+            "records that need keys were already inspected"
+        );
         self.walk(examined).map_err(|error| match error {
             AppendError::Batch(BatchError::Oversized) => AppendError::InvalidTimestamp {
                 timestamp,
@@ -249,6 +276,7 @@ fn check_time(examined: Examined<'_>, span: TimeSpan, range: TimeRange) -> Resul
     let Some(timestamp) = range.outside(span) else {
         return Ok(());
     };
+    debug_assert!(timestamp >= 0, "a missing timestamp is never refused");
     let records = records_outside(examined, range)?;
     Err(AppendError::InvalidTimestamp { timestamp, records })
 }

@@ -44,6 +44,16 @@ pub fn try_fetch(partition: &Partition, store: &mut Store, now: Now, fetch: &Fet
         fetch.offset >= bounds.log_start,
         "deleted records are not read"
     );
+    debug_assert!(
+        fetch
+            .leader_epoch
+            .is_none_or(|epoch| epoch == partition.leader_epoch),
+        "a fenced consumer reads nothing"
+    );
+    debug_assert!(
+        fetch.offset <= bounds.log_end,
+        "a fetch beyond the log end never waits"
+    );
     if fetch.offset >= upto {
         return FetchStep::Wait(FetchNeed::Data, bounds);
     }
@@ -99,6 +109,10 @@ fn aborted(
     debug_assert!(
         aborted.is_sorted_by_key(|one| one.first),
         "clients expect aborted transactions in order"
+    );
+    debug_assert!(
+        aborted.iter().all(|one| one.first < end),
+        "a listed transaction begins before the records end"
     );
     let told = aborted.iter().map(|one| (one.producer, one.first));
     told.collect()

@@ -53,6 +53,10 @@ pub fn try_lookup(
         Err(error) => return LookupStep::Done(Err(error)),
     };
     let upto = bounds.upto(query.isolation);
+    debug_assert!(
+        upto <= bounds.high_watermark,
+        "a lookup ends at the high watermark"
+    );
     let found = match query.query {
         OffsetQuery::Latest => {
             return LookupStep::Done(Ok(at(upto, Some(bounds.leader_epoch))));
@@ -66,6 +70,10 @@ pub fn try_lookup(
             store.find_timestamp(now, partition.log, timestamp, upto)
         }
     };
+    debug_assert!(
+        is_search(query.query),
+        "a lookup that reads records counts as a search"
+    );
     LookupStep::Done(match found {
         TimeLookup::Found(offset, timestamp) => Ok(ListedOffset {
             offset: Some(offset),

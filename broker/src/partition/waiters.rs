@@ -160,12 +160,21 @@ impl Waiters {
             let at = self
                 .appends
                 .partition_point(|one| one.last_offset <= waiter.last_offset);
+            debug_assert!(
+                matches!(waiter.target, AppendTarget::Client { .. }),
+                "only a client's duplicate comes out of order"
+            );
             self.appends.insert(at, waiter);
         }
     }
 
     /// Takes the first append whose last record lies below `high_watermark`.
     pub fn pop_append(&mut self, high_watermark: Offset) -> Option<AppendWaiter> {
+        debug_assert!(
+            self.appends.front().map(|one| one.last_offset)
+                <= self.appends.back().map(|one| one.last_offset),
+            "appends wait in offset order"
+        );
         let is_durable = self.appends.front()?.last_offset < high_watermark;
         if is_durable {
             self.appends.pop_front()
@@ -185,6 +194,10 @@ impl Waiters {
                 .back()
                 .is_none_or(|last| last.last_offset < waiter.last_offset),
             "markers wait in offset order"
+        );
+        debug_assert!(
+            self.has_room_for_append(),
+            "a marker keeps the room that it had as an append"
         );
         self.markers.push_back(waiter);
     }
@@ -212,6 +225,11 @@ impl Waiters {
         debug_assert!(
             waiter.need == FetchNeed::Data || waiter.timer.is_none(),
             "a disk read has no deadline"
+        );
+        debug_assert!(!self.has_fetch(origin), "no parked fetch is overwritten");
+        debug_assert!(
+            waiter.timer.is_none() || waiter.fetch.wait_until.is_some(),
+            "only a fetch with a deadline has a timer"
         );
         self.fetches.insert(origin, waiter);
     }
@@ -243,6 +261,10 @@ impl Waiters {
         wakes: impl Fn(FetchNeed) -> bool,
         mut queue: impl FnMut(Origin),
     ) {
+        debug_assert!(
+            self.fetches.len() <= limits::WAITERS_PER_PARTITION_MAX,
+            "a wake-up visits a bounded number of fetches"
+        );
         for (origin, waiter) in &mut self.fetches {
             if !waiter.is_queued && wakes(waiter.need) {
                 waiter.is_queued = true;

@@ -56,6 +56,10 @@ impl Watermark {
             stored.stored_upto <= stored.log_end,
             "only appended records are stored"
         );
+        debug_assert!(
+            stored.flushed_upto <= stored.stored_upto,
+            "a flushed record counts as stored"
+        );
         let is_higher = stored.stored_upto > self.high;
         self.high = self.high.max(stored.stored_upto);
         is_higher

@@ -53,6 +53,10 @@ impl Bucket {
                 false => self.left.min(capacity),
             };
         }
+        debug_assert!(
+            self.left <= capacity(self.quota, self.rate),
+            "the balance fits the window at the current rate"
+        );
     }
 
     // Whether it is full then.

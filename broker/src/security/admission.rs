@@ -61,6 +61,10 @@ impl State {
         let Some(topic) = passport.readable(&fetch.topic, self.edition) else {
             return false;
         };
+        debug_assert_eq!(
+            passport.identity.edition, self.edition,
+            "a valid stamp belongs to a current identity"
+        );
         let (identity, review) = (
             Rc::clone(&passport.identity),
             Review::Fetch(Rc::clone(topic)),
@@ -109,6 +113,10 @@ impl State {
             Ok(review) => review,
             Err(refusal) => return refusal.answer(command),
         };
+        debug_assert!(
+            changes.is_empty() || !matches!(review, Review::Fetch(_)),
+            "a fetch changes nothing, so its review may be skipped"
+        );
         if !(matches!(review, Review::None) && changes.is_empty()) {
             let changes = changes.iter().map(|entry| entry.event.clone()).collect();
             let identity = Rc::clone(&identity);
@@ -141,6 +149,11 @@ impl State {
             return;
         }
         for (event, failure) in changes.into_iter().zip(rules::failures(reply)) {
+            debug_assert_eq!(
+                event.result,
+                AuditResult::Allowed,
+                "only an allowed change can fail"
+            );
             if let Some(rule) = failure {
                 self.outbox.note(
                     now,
@@ -161,6 +174,10 @@ impl State {
         now: Now,
         result: Result<(), AuditError>,
     ) -> Vec<(Origin, Verdict)> {
+        debug_assert!(
+            self.held.is_empty() || self.config.audit.required != Required::None,
+            "nothing waits for an optional audit log"
+        );
         self.outbox.handle_appended(now, result);
         if let Some(failure) = self.outbox.failure() {
             // Appends and fetches leave the fast path, which does not check the audit log.
@@ -181,6 +198,10 @@ impl State {
     }
 
     pub(super) fn judge<'a>(&'a mut self, now: Now, identity: &'a Identity) -> Judge<'a> {
+        debug_assert_eq!(
+            identity.edition, self.edition,
+            "no decision uses stale roles"
+        );
         Judge {
             now,
             image: &self.image,
@@ -199,6 +220,11 @@ impl State {
         command: Command,
         changes: Vec<AuditEntry>,
     ) -> Verdict {
+        debug_assert!(!changes.is_empty(), "only a change waits for the audit log");
+        debug_assert!(
+            self.awaited.contains_key(&origin),
+            "the outcome of a change is reviewed"
+        );
         let required = self.config.audit.required;
         // Changes that will be refused must not take the room of those that free the disk.
         if let Some(failure) = self.outbox.failure()
@@ -224,6 +250,10 @@ impl State {
                 Refusal::NotAudited(error).answer(command)
             }
             (Required::Admin | Required::All, Ok(position)) => {
+                debug_assert!(
+                    self.held.back().is_none_or(|(last, ..)| *last < position),
+                    "held changes are in the order of their entries"
+                );
                 self.held.push_back((position, origin, command));
                 Verdict::Kept
             }
@@ -290,17 +320,34 @@ impl State {
         let Some(passport) = self.passports.get_mut(&origin.caller.connection) else {
             return true;
         };
+        debug_assert!(
+            passport.topic_count() <= self.remembered,
+            "every remembered topic is counted"
+        );
+        debug_assert!(
+            origin.caller.is_guest() || passport.identity.edition == self.edition,
+            "a stamp gets the edition that decided"
+        );
         let is_new = !passport.has_topic(key);
         if is_new && self.remembered >= REMEMBERED_MAX {
             return true;
         }
         self.remembered += usize::from(is_new);
+        debug_assert!(
+            self.remembered <= REMEMBERED_MAX,
+            "the remembered topics are bounded"
+        );
         passport.stamp(key, name, operation)
     }
 }
 
 /// Without an exception for deletions a full disk would stay full for ever. Their events are written once there is room.
 fn without_audit(command: Command, failure: AuditError) -> Verdict {
+    debug_assert_ne!(
+        failure,
+        AuditError::Loading,
+        "changes wait while the chain is loaded"
+    );
     match failure == AuditError::DiskFull && rules::frees_space(&command) {
         true => Verdict::Pass(command),
         false => Refusal::NotAudited(failure).answer(command),

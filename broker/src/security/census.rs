@@ -130,6 +130,14 @@ impl Census {
     }
 
     fn has_reached(&self, user: &str, quota: Quota, part: fn(&Usage) -> u64) -> bool {
+        debug_assert!(
+            self.users.get(user).is_none_or(|cores| !cores.is_empty()),
+            "a user leaves with the last count"
+        );
+        debug_assert!(
+            matches!(quota, Quota::OpenConnections | Quota::StoredBytes),
+            "the cores exchange counts for these limits only"
+        );
         let cores = self.users.get(user).into_iter().flat_map(BTreeMap::values);
         self.quotas
             .total_max(user, quota)
@@ -155,5 +163,9 @@ impl Census {
             self.news.insert(user.to_owned());
         }
         self.set(self.me, user, usage);
+        debug_assert!(
+            self.own(user) == usage,
+            "a count reads back, also one of zero"
+        );
     }
 }

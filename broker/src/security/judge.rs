@@ -123,6 +123,7 @@ impl<'a> Judge<'a> {
         resource: Resource<'_>,
         rule: String,
     ) -> Denied {
+        debug_assert!(!rule.is_empty(), "the audit log says why");
         self.meters.denied.add(1);
         let event = self.identity.event(
             (operation.name(), resource.to_string()),
@@ -143,6 +144,10 @@ impl<'a> Judge<'a> {
         resource: Resource<'_>,
         decision: Decision<'_>,
     ) {
+        debug_assert!(
+            decision.is_allowed(),
+            "a refusal is never audited as allowed"
+        );
         let event = self.identity.event(
             (operation.name(), resource.to_string()),
             AuditResult::Allowed,
@@ -202,6 +207,10 @@ impl<R> Sifted<R> {
 
     /// Puts the answers of the refused elements between those of the others.
     pub(super) fn restore(self, answers: &mut Vec<R>) {
+        debug_assert!(
+            self.0.is_sorted_by(|a, b| a.0 < b.0),
+            "refusals are in the order of the command"
+        );
         let mut others = std::mem::take(answers).into_iter();
         for (place, refusal) in self.0 {
             answers.extend(others.by_ref().take(place - answers.len()));

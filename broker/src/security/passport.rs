@@ -92,6 +92,10 @@ impl Passport {
     /// Whether such an append was allowed in this edition.
     #[inline]
     pub(super) fn may_append(&self, append: &Append, edition: u64) -> bool {
+        debug_assert!(
+            edition > 0,
+            "edition zero would match a topic that was only read"
+        );
         let has_transaction = || match (&self.transaction, &append.transaction) {
             (Some((id, allowed)), Some(membership)) => *allowed == edition && *id == membership.id,
             (None, _) | (_, None) => false,
@@ -104,6 +108,10 @@ impl Passport {
 
     /// The name of a topic, if reading it was allowed in this edition.
     pub(super) fn readable(&self, key: &TopicKey, edition: u64) -> Option<&Rc<str>> {
+        debug_assert!(
+            edition > 0,
+            "edition zero would match a topic that was only written"
+        );
         let stamps = self.topics.get(key).filter(|stamps| stamps.read == edition);
         stamps.map(|stamps| &stamps.name)
     }
@@ -111,6 +119,10 @@ impl Passport {
     /// Remembers that reading or writing a topic is allowed. Returns whether that is its first use.
     pub(super) fn stamp(&mut self, key: &TopicKey, name: &str, operation: Operation) -> bool {
         assert!(matches!(operation, Operation::Read | Operation::Write));
+        debug_assert!(
+            !matches!(key, TopicKey::Name(own) if own != name),
+            "a long poll is reviewed under the name that was authorized"
+        );
         let unused = || Stamps {
             name: name.into(),
             read: 0,
@@ -122,6 +134,7 @@ impl Passport {
         } else {
             &mut stamps.write
         };
+        debug_assert!(*stamp <= self.identity.edition, "a stamp never gets older");
         std::mem::replace(stamp, self.identity.edition) == 0
     }
 }

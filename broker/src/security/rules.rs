@@ -63,6 +63,10 @@ pub(super) const fn is_open(command: &Command) -> bool {
 
 /// Authorizes a command and takes out the elements that are refused.
 pub(super) fn rule(judge: &mut Judge<'_>, command: &mut Command) -> Ruling {
+    debug_assert!(
+        judge.changes.is_empty(),
+        "a judge collects the changes of one command"
+    );
     match command {
         Command::Partition(command) => records::partition(judge, command),
         Command::Producer(command) => records::producer(judge, command),
@@ -163,6 +167,10 @@ impl Refusal {
 
     /// The answer to a command that is refused as a whole.
     pub(super) fn answer(self, command: Command) -> Verdict {
+        debug_assert!(
+            !is_open(&command),
+            "a command that needs no login is never refused"
+        );
         let reply = match self {
             Self::Reply(reply) => Some(*reply),
             Self::Denied(denied) => {

@@ -139,6 +139,10 @@ impl Shard {
         if specs.is_empty() {
             return self.reply_metadata(origin, &filter);
         }
+        debug_assert!(
+            specs.len() <= AUTO_CREATE_MAX,
+            "one request creates a bounded number of topics"
+        );
         let partitions = specs.iter().map(|spec| spec.assignment.len()).sum();
         self.charge(now, bill, partitions);
         let pending = Pending::AutoCreate(origin, filter);
@@ -174,6 +178,13 @@ impl Shard {
             })
             .collect();
         let planned = plan_create_all(&self.image, config, &missing, &mut self.prng);
+        debug_assert!(
+            planned
+                .iter()
+                .flatten()
+                .all(|spec| self.image.topic_by_name(&spec.name).is_none()),
+            "only missing topics are created"
+        );
         // A topic that may not be created is reported as unknown or as an illegal name.
         planned.into_iter().filter_map(Result::ok).collect()
     }
@@ -181,6 +192,7 @@ impl Shard {
     fn create_topics(&mut self, now: Now, origin: Origin, topics: Vec<NewTopic>, terms: &Terms) {
         let config = &self.config.broker;
         let mut planned = plan_create_all(&self.image, config, &topics, &mut self.prng);
+        debug_assert_eq!(planned.len(), topics.len(), "every topic gets an answer");
         let partitions = |spec: &TopicSpec| spec.assignment.len();
         self.bill(now, terms.bill.as_ref(), &mut planned, partitions);
         let specs: Vec<TopicSpec> = planned
@@ -220,6 +232,7 @@ impl Shard {
         bill: Option<&Bill>,
     ) {
         let mut planned = plan_delete(&self.image, &self.config.broker, &topics);
+        debug_assert_eq!(planned.len(), topics.len(), "every topic gets an answer");
         let partitions = |id: &TopicId| {
             let topic = self.image.topic(*id);
             topic.map_or(0, |topic| topic.partitions.len())
@@ -230,6 +243,13 @@ impl Shard {
             .filter_map(|one| one.as_ref().ok())
             .copied()
             .collect();
+        debug_assert!(
+            ids.iter().all(|id| self
+                .image
+                .topic(*id)
+                .is_some_and(|topic| !topic.is_internal)),
+            "only existing topics of clients are deleted"
+        );
         let name_of = |key: &TopicKey| match key {
             TopicKey::Name(name) => Some(name.clone()),
             TopicKey::Id(_) => self.image.resolve(key).map(|topic| topic.name.clone()),
@@ -271,6 +291,7 @@ impl Shard {
         terms: &Terms,
     ) {
         let mut planned = plan_create_partitions(&self.image, topics);
+        debug_assert_eq!(planned.len(), topics.len(), "every topic gets an answer");
         let partitions = |(_, added, _): &(String, Vec<Vec<BrokerId>>, u32)| added.len();
         self.bill(now, terms.bill.as_ref(), &mut planned, partitions);
         let added: Vec<_> = planned
@@ -294,6 +315,7 @@ impl Shard {
 
     fn alter_configs(&mut self, now: Now, origin: Origin, changes: &[ConfigChange], mode: Mode) {
         let planned = plan_alter(&self.image, &self.config.broker, changes);
+        debug_assert_eq!(planned.len(), changes.len(), "every change gets an answer");
         let accepted: Vec<_> = planned
             .iter()
             .filter_map(|one| one.as_ref().ok())

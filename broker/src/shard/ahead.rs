@@ -36,6 +36,7 @@ impl Shard {
             };
             logs.extend(self.locate(topic, partition));
         }
+        debug_assert!(!logs.spilled(), "prefetching does not allocate");
         let partitions = logs.iter().filter_map(|log| self.directory.get(*log));
         std::hint::black_box(partitions.fold(0, |seen, partition| seen ^ partition.touch()));
         self.store.prefetch(&logs);

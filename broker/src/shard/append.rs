@@ -98,6 +98,7 @@ impl Shard {
         serial: u64,
     ) -> Result<(), AppendError> {
         let info = BatchInfo::parse_header(&batch)?;
+        debug_assert_eq!(info.len(), batch.len(), "an internal write is one batch");
         let partition = self
             .directory
             .get_mut(log)
@@ -108,6 +109,10 @@ impl Shard {
         let appended = self.store.append(now, log, batch, &info).map_err(refused)?;
         debug_assert!(!info.is_control, "markers have their own waiters");
         let last_offset = appended.last_offset;
+        debug_assert!(
+            last_offset >= partition.watermark.high(),
+            "a new record is not visible yet"
+        );
         let target = AppendTarget::Internal(serial);
         partition.waiters.park_append(AppendWaiter {
             last_offset,
@@ -220,6 +225,7 @@ impl Shard {
             "a batch has at least one offset"
         );
         let bounds = self.advance_watermark(log, &placed.bounds);
+        debug_assert!(bounds.is_some(), "a placed batch has a partition");
         let is_durable = bounds.is_some_and(|bounds| placed.last_offset < bounds.high_watermark);
         if acks != Acks::None && !is_durable {
             return self.park_append(log, placed, origin);
@@ -269,6 +275,10 @@ impl Shard {
         let watermark = &mut self.directory.get_mut(log)?.watermark;
         if watermark.advance(bounds) {
             self.store.commit(log, watermark.high());
+            debug_assert!(
+                self.store.committed_upto(log) >= Some(watermark.high()),
+                "the store knows what consumers see"
+            );
             if bounds.first_undecided.is_some() {
                 // A marker may be visible now.
                 return self.visible(log);
@@ -290,6 +300,10 @@ impl Shard {
         let Some(bounds) = self.advance_watermark(log, &stored) else {
             return;
         };
+        debug_assert!(
+            bounds.high_watermark >= stored.stored_upto,
+            "with one replica every stored record is visible"
+        );
         while let Some(waiter) = self
             .directory
             .get_mut(log)
@@ -306,6 +320,10 @@ impl Shard {
                     log_append_time,
                     header,
                 } => {
+                    debug_assert!(
+                        base_offset <= waiter.last_offset,
+                        "a batch has at least one offset"
+                    );
                     let appended = Appended {
                         base_offset,
                         log_append_time,
@@ -335,6 +353,14 @@ fn find_again(
     header: HeaderFound,
 ) -> Result<Option<Placed>, AppendError> {
     let Candidate { log, info, .. } = candidate;
+    debug_assert!(
+        !info.is_control,
+        "a batch is validated before its sequence is checked"
+    );
+    debug_assert!(
+        !info.is_log_append_time,
+        "a producer's timestamp type was cleared"
+    );
     match store.admit(now, *log, info) {
         Admit::Fresh => {}
         Admit::Duplicate {

@@ -43,12 +43,21 @@ impl Directory {
             self.by_name.len(),
             "a partition is in both indexes"
         );
+        debug_assert_eq!(
+            self.logs.len(),
+            self.partitions.len(),
+            "every partition is indexed"
+        );
     }
 
     pub(super) fn insert_orphan(&mut self, tp: TopicPartition, log: LogId) {
         assert!(
             !self.logs.contains_key(&tp),
             "a served log is not an orphan"
+        );
+        debug_assert!(
+            self.get(log).is_none(),
+            "an orphan's log serves no partition"
         );
         self.orphans.insert(tp, log);
     }
@@ -59,6 +68,11 @@ impl Directory {
     }
 
     pub(super) fn log_of(&self, tp: TopicPartition) -> Option<LogId> {
+        debug_assert_eq!(
+            self.by_name.get(&tp),
+            self.logs.get(&tp),
+            "both indexes name the same log"
+        );
         self.by_name.get(&tp).copied()
     }
 
@@ -77,6 +91,11 @@ impl Directory {
             self.logs.get(&partition.tp),
             Some(&log),
             "the index names this log"
+        );
+        debug_assert_eq!(partition.log, log, "a partition is kept under its own log");
+        debug_assert!(
+            !self.orphans.contains_key(&partition.tp),
+            "a served log is not an orphan"
         );
         self.logs.remove(&partition.tp);
         self.by_name.remove(&partition.tp);
@@ -117,6 +136,7 @@ impl Directory {
             .map(|(tp, log)| (*tp, *log))
             .collect();
         for (tp, _) in &found {
+            debug_assert!(!self.logs.contains_key(tp), "an orphan is not served");
             self.orphans.remove(tp);
         }
         found.into_iter().map(|(_, log)| log).collect()

@@ -62,6 +62,10 @@ impl Retries {
 
     /// Takes one of this round's timestamp searches, if one is left and none is queued ahead.
     pub(super) fn may_search(&mut self) -> bool {
+        debug_assert!(
+            self.searches_left <= SEARCHES_PER_ROUND,
+            "unused searches do not add up"
+        );
         let may = self.lookups.is_empty() && self.searches_left > 0;
         self.searches_left -= usize::from(may);
         may
@@ -98,6 +102,10 @@ impl Shard {
         let Some(waiter) = self.take_fetch(log, origin) else {
             return;
         };
+        debug_assert_eq!(
+            waiter.fetch.partition, *partition,
+            "a fetch is parked on its own partition"
+        );
         let Some(partition) = self.directory.get(log) else {
             return;
         };
@@ -123,6 +131,7 @@ impl Shard {
                 .is_some_and(|until| until <= now.instant),
             "a fetch never expires early"
         );
+        debug_assert!(waiter.timer.is_some(), "only a fetch with a timer expires");
         let fetch = Fetch {
             wait_until: None,
             ..waiter.fetch
@@ -180,13 +189,24 @@ impl Shard {
 
     fn take_fetch(&mut self, log: LogId, origin: Origin) -> Option<FetchWaiter> {
         let waiter = self.directory.get_mut(log)?.waiters.take_fetch(origin)?;
+        debug_assert_eq!(
+            waiter.timer.is_some(),
+            waiter.need == FetchNeed::Data,
+            "exactly the fetches that wait for data have a timer"
+        );
         if let Some(timer) = waiter.timer {
-            self.deadlines.cancel(timer);
+            let due = self.deadlines.cancel(timer);
+            debug_assert_eq!(due, Due::Fetch(log, origin), "the timer is this fetch's");
         }
         Some(waiter)
     }
 
     fn advance_fetch(&mut self, now: Now, log: LogId, (origin, fetch): (Origin, Fetch)) {
+        debug_assert_eq!(
+            self.phase,
+            super::Phase::Running,
+            "a stopping shard has no fetches"
+        );
         debug_assert!(
             self.directory.get(log).is_some(),
             "a fetch without a partition would get no answer"

@@ -139,6 +139,10 @@ impl Shard {
 
     /// Creates the transaction state topic on first use.
     fn make_transactions_topic(&mut self, now: Now, origin: Origin) {
+        debug_assert!(
+            self.image.topic_by_name(TRANSACTIONS_TOPIC).is_none(),
+            "the topic is created only on first use"
+        );
         let (image, config) = (&self.image, &self.config.broker);
         let topic = transactions_topic(image, config);
         let planned = plan_create_all(image, config, &[topic], &mut self.prng);
@@ -189,6 +193,14 @@ impl Shard {
                 records,
                 producer,
             } => {
+                debug_assert!(
+                    write.series() < notary::SERIES,
+                    "the report finds its way back to a coordinator"
+                );
+                debug_assert!(
+                    producer.is_none() || write.series() == 0,
+                    "only groups write inside a transaction"
+                );
                 let batch = batch_of(now, &records, producer);
                 let is_appended = batch.is_some_and(|batch| {
                     let log = self.directory.log_of(partition);
@@ -203,14 +215,27 @@ impl Shard {
 
     /// Answers every member, every commit and every transaction that still waits; the coordinators serve no longer.
     pub(super) fn abandon_coordinators(&mut self, now: Now) {
+        debug_assert!(
+            self.store.is_shut_down(),
+            "writes in flight get their real outcome first"
+        );
         self.abandon_joins();
         self.groups.unload_all();
         self.transactions.unload_all();
         self.react(now);
+        debug_assert!(!self.groups.can_load(), "a stopped shard loads no groups");
+        debug_assert!(
+            !self.transactions.can_load(),
+            "a stopped shard loads no transactions"
+        );
     }
 
     pub(super) fn handle_internal_append(&mut self, now: Now, serial: u64) {
         let write = WriteId(serial);
+        debug_assert!(
+            write.series() <= notary::SERIES,
+            "the write has a known owner"
+        );
         match write.series() {
             0 => self.groups.handle_written(now, write),
             notary::SERIES => self.handle_notarised(now, write, Ok(())),
@@ -220,6 +245,10 @@ impl Shard {
 
     pub(super) fn fail_internal_append(&mut self, now: Now, serial: u64) {
         let write = WriteId(serial);
+        debug_assert!(
+            write.series() <= notary::SERIES,
+            "the write has a known owner"
+        );
         match write.series() {
             0 => self.groups.handle_not_written(now, write),
             notary::SERIES => self.handle_notarised(now, write, Err(AuditError::Unavailable)),

@@ -76,6 +76,7 @@ impl Shard {
     pub(super) fn serve_guard(&mut self, now: Now) {
         let Some(guard) = self.guard() else { return };
         if let Some(entries) = guard.poll_entries(now) {
+            debug_assert!(!entries.is_empty(), "the notary takes no empty append");
             let notary = self.notary_shard();
             self.send_as_broker(AuditCommand::Append { notary, entries }.into());
         }
@@ -95,6 +96,10 @@ impl Shard {
 
     /// Sends a command as the broker. Its reply identifies itself, so no state is kept.
     pub(super) fn send_as_broker(&mut self, command: Command) {
+        debug_assert!(
+            matches!(command, Command::Audit(_) | Command::Quota(_)),
+            "only audit and quota replies need no ticket"
+        );
         let origin = Origin {
             caller: Caller::broker(self.config.shard),
             ticket: Ticket(0),
@@ -153,6 +158,11 @@ impl Shard {
             && self.image.quotas().limits_stored_bytes()
             && !self.weighing.is_due
         {
+            debug_assert!(
+                self.weighing.after.is_none(),
+                "a walk starts at the first partition"
+            );
+            debug_assert!(self.weighing.bytes.is_empty(), "a walk starts from zero");
             self.weighing.is_due = true;
             self.deadlines.insert(now.instant, Due::Weighing);
         }
@@ -160,6 +170,14 @@ impl Shard {
 
     /// Adds up the next partitions.
     pub(super) fn weigh(&mut self, now: Now) {
+        debug_assert!(
+            self.weighing.is_due,
+            "the timer belongs to a walk that was begun"
+        );
+        debug_assert!(
+            self.guard.is_some(),
+            "only a shard with a guard adds up bytes"
+        );
         let Some(guard) = &self.guard else { return };
         if !self.image.quotas().limits_stored_bytes() {
             self.weighing = Weighing::default();
@@ -169,6 +187,10 @@ impl Shard {
             .directory
             .after(self.weighing.after.take(), SURVEY_ROWS_MAX)
         {
+            debug_assert!(
+                self.weighing.after < Some(partition),
+                "a partition is counted once"
+            );
             self.weighing.after = Some(partition);
             if let Some((user, extent)) = self
                 .image
@@ -222,6 +244,11 @@ impl Shard {
             matched.push(acls);
         }
         let all: BTreeSet<Acl> = matched.iter().flatten().cloned().collect();
+        debug_assert_eq!(matched.len(), filters.len(), "every filter gets an answer");
+        debug_assert!(
+            all.len() <= CHANGES_MAX,
+            "one request deletes a bounded number of entries"
+        );
         Ok((
             MetadataCommand::DeleteAcls(all.into_iter().collect()),
             Pending::AclsDeleted(origin, matched),

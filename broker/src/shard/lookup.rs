@@ -118,6 +118,10 @@ impl Shard {
         let Some(partition) = self.directory.get_mut(log) else {
             return;
         };
+        debug_assert_eq!(
+            waiter.query.partition, partition.tp.partition,
+            "a lookup reads its own partition"
+        );
         let result = lookup::try_lookup(partition, &mut self.store, now, &waiter.query);
         match result {
             LookupStep::Done(result) => self.reply(waiter.origin, PartitionReply::Offset(result)),
@@ -130,6 +134,11 @@ impl Shard {
     }
 
     fn park_lookup(&mut self, log: LogId, waiter: LookupWaiter) {
+        debug_assert_eq!(
+            self.phase,
+            super::Phase::Running,
+            "a stopping shard would not answer a parked lookup"
+        );
         debug_assert!(
             lookup::is_search(waiter.query.query),
             "only timestamp searches wait"
@@ -172,6 +181,10 @@ impl Shard {
         assert!(
             before <= bounds.high_watermark,
             "only visible records are deleted"
+        );
+        debug_assert!(
+            partition.is_delete_policy,
+            "records are deleted only under the delete policy"
         );
         partition.waiters.park_deletion(origin, before);
         if before > bounds.log_start {

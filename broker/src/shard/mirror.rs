@@ -75,7 +75,24 @@ impl Shard {
             .directory
             .get_mut(log)
             .ok_or(PartitionError::NotLeader)?;
+        debug_assert!(
+            partition.is_mirrored,
+            "only a mirrored partition takes placed batches"
+        );
+        debug_assert!(
+            partition.waiters.has_room_for_append(),
+            "a run that enters the log can wait for its answer"
+        );
+        debug_assert_eq!(
+            self.store.bounds(log).map(|bounds| bounds.log_end),
+            Some(run.at()),
+            "a run starts at the log end"
+        );
         if let Some(epoch) = run.epoch() {
+            debug_assert!(
+                epoch <= partition.leader_epoch,
+                "a log has no epoch above its partition's"
+            );
             self.store.start_epoch(now, log, epoch);
         }
         let (base_offset, end) = (run.at(), run.end());

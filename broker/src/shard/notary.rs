@@ -93,6 +93,10 @@ impl Shard {
     ) {
         debug_assert_eq!(write.series(), SERIES, "the write is the notary's");
         let (origin, head) = self.notary.writes.remove(&write).unwrap_or_default();
+        debug_assert!(
+            write <= WriteId::of(SERIES, self.notary.appends),
+            "the write was issued"
+        );
         if let Some(origin) = origin {
             self.reply(origin, AuditReply::Appended(result));
         }
@@ -126,10 +130,25 @@ impl Shard {
         origin: Option<Origin>,
         entries: &[AuditEntry],
     ) -> Result<(), AuditError> {
+        debug_assert_eq!(
+            origin.is_none(),
+            entries.is_empty(),
+            "only a lone head has no waiter"
+        );
+        debug_assert_eq!(
+            self.phase,
+            Phase::Running,
+            "a stopping shard does not extend the chain"
+        );
         let topic = TopicKey::Name(AUDIT_TOPIC.to_owned());
         let log = self
             .locate(&topic, PartitionId::new(0))
             .map_err(|_| AuditError::Unavailable)?;
+        debug_assert_eq!(
+            self.notary_shard(),
+            self.config.shard,
+            "one core writes the chain"
+        );
         let is_first = self.notary.chain.is_none();
         let mut chain = match self.notary.chain.clone() {
             Some(chain) => chain,
@@ -144,6 +163,10 @@ impl Shard {
         debug_assert!(
             chain.unsigned() < UNSIGNED_MAX,
             "unsigned records are bounded"
+        );
+        debug_assert!(
+            head.is_none() || chain.unsigned() == 0,
+            "a head signs every record before it"
         );
         let batch = batch_of(now, &records).ok_or(AuditError::Unavailable)?;
         self.notary.appends += 1;
@@ -160,6 +183,10 @@ impl Shard {
     }
 
     fn resume_chain(&mut self, now: Now, log: LogId) -> Result<Chain, AuditError> {
+        debug_assert!(
+            self.notary.chain.is_none(),
+            "a running chain is never read back"
+        );
         debug_assert!(
             self.notary.writes.is_empty(),
             "the chain resumes before its first append"
@@ -193,6 +220,7 @@ impl Shard {
 }
 
 fn batch_of(now: Now, records: &[String]) -> Option<BytesMut> {
+    debug_assert!(!records.is_empty(), "an append has an entry or a head");
     let time = now.wall.as_millis();
     let mut builder = BatchBuilder::new(time);
     for record in records {

@@ -49,10 +49,20 @@ impl ProducerIds {
             self.present = Range::default();
             self.present = self.next.take()?;
         }
+        debug_assert!(
+            self.next
+                .as_ref()
+                .is_none_or(|next| next.start >= self.present.end),
+            "the spare block follows the present one"
+        );
         self.present.next().map(ProducerId::new)
     }
 
     fn wants_block(&self) -> bool {
+        debug_assert!(
+            !self.is_asking || self.next.is_none(),
+            "no block is requested while one is spare"
+        );
         !self.is_asking
             && self.next.is_none()
             && self.present.end - self.present.start <= PREFETCH_AT
@@ -62,6 +72,11 @@ impl ProducerIds {
 impl Shard {
     /// A fresh id.
     pub(super) fn want_producer_id(&mut self, now: Now, wanted: Wanted) {
+        debug_assert_eq!(
+            self.phase,
+            super::Phase::Running,
+            "a stopping shard lets no client wait"
+        );
         let origin = wanted.0;
         if let Some(id) = self.producer_ids.take(self.image.producer_id_floor()) {
             debug_assert!(
@@ -79,9 +94,17 @@ impl Shard {
             self.refuse_producer_id(wanted, &MetadataError::LimitReached(what));
         }
         self.ask_for_producer_ids(now);
+        debug_assert!(
+            self.producer_ids.waiters.is_empty() || self.producer_ids.is_asking,
+            "clients wait only for a requested block"
+        );
     }
 
     fn give_producer_id(&mut self, now: Now, (origin, command): Wanted, id: ProducerId) {
+        debug_assert!(
+            id.get() >= self.image.producer_id_floor(),
+            "ids below the floor are left to mirrored producers"
+        );
         match command {
             Some(command) => {
                 let fresh = Some(id);
@@ -134,7 +157,8 @@ impl Shard {
             let Some((wanted, timer)) = self.producer_ids.waiters.pop_front() else {
                 break;
             };
-            self.deadlines.cancel(timer);
+            let due = self.deadlines.cancel(timer);
+            debug_assert_eq!(due, Due::ProducerId(wanted.0), "the timer is this client's");
             self.give_producer_id(now, wanted, id);
         }
         if !self.producer_ids.waiters.is_empty() {
@@ -159,8 +183,17 @@ impl Shard {
 
     /// Answers all waiting clients with an error.
     pub(super) fn refuse_producer_ids(&mut self, error: &MetadataError) {
+        debug_assert!(
+            self.producer_ids.waiters.len() <= WAITERS_MAX,
+            "waiting clients are bounded"
+        );
+        debug_assert!(
+            !self.producer_ids.is_asking,
+            "clients are refused only when no block will come"
+        );
         while let Some((wanted, timer)) = self.producer_ids.waiters.pop_front() {
-            self.deadlines.cancel(timer);
+            let due = self.deadlines.cancel(timer);
+            debug_assert_eq!(due, Due::ProducerId(wanted.0), "the timer is this client's");
             self.refuse_producer_id(wanted, error);
         }
     }

@@ -74,6 +74,11 @@ pub(super) struct Proposals {
 impl Shard {
     /// Proposes a change; false (and the client is answered) if too many wait already.
     pub(super) fn propose(&mut self, now: Now, command: MetadataCommand, pending: Pending) -> bool {
+        debug_assert_eq!(
+            matches!(command, MetadataCommand::AllocateProducerIds(_)),
+            matches!(pending, Pending::ProducerIds),
+            "a block of ids goes to the shard itself"
+        );
         self.wish(now, Wish::Change(command), pending)
     }
 
@@ -83,6 +88,11 @@ impl Shard {
     }
 
     fn wish(&mut self, now: Now, wish: Wish, pending: Pending) -> bool {
+        debug_assert_eq!(
+            matches!(wish, Wish::Quorum),
+            matches!(pending, Pending::Quorum(_)),
+            "only who asks for the quorum waits for it"
+        );
         if self.proposals.pending.len() >= PROPOSALS_MAX {
             let what = "too many metadata changes wait for their commit".to_owned();
             self.answer_failed(pending, &MetadataError::LimitReached(what));
@@ -92,6 +102,10 @@ impl Shard {
         self.proposals.next += 1;
         let deadline = now.instant.after(PROPOSAL_TIMEOUT);
         let timer = self.deadlines.insert(deadline, Due::Proposal(id));
+        debug_assert!(
+            !self.proposals.pending.contains_key(&id),
+            "a proposal id is used once"
+        );
         self.proposals.pending.insert(id, (pending, timer));
         let shard = self.config.shard;
         self.outputs
@@ -109,7 +123,8 @@ impl Shard {
         let Some((pending, timer)) = self.proposals.pending.remove(&id) else {
             return;
         };
-        self.deadlines.cancel(timer);
+        let due = self.deadlines.cancel(timer);
+        debug_assert_eq!(due, Due::Proposal(id), "the timer is this proposal's");
         match (result, pending) {
             (Ok(MetadataResult::ProducerIds(first)), Pending::ProducerIds) => {
                 self.handle_producer_ids(now, first);
@@ -128,7 +143,8 @@ impl Shard {
         let Some((pending, timer)) = self.proposals.pending.remove(&id) else {
             return;
         };
-        self.deadlines.cancel(timer);
+        let due = self.deadlines.cancel(timer);
+        debug_assert_eq!(due, Due::Proposal(id), "the timer is this request's");
         assert!(
             matches!(pending, Pending::Quorum(_)),
             "only who asks for the quorum hears of it"
@@ -140,12 +156,25 @@ impl Shard {
     }
 
     pub(super) fn expire_proposal(&mut self, id: u64) {
+        debug_assert!(
+            self.proposals.pending.contains_key(&id),
+            "an answered proposal has no timer"
+        );
         if let Some((pending, _)) = self.proposals.pending.remove(&id) {
             self.answer_failed(pending, &MetadataError::TimedOut);
         }
     }
 
     pub(super) fn expire_all_proposals(&mut self) {
+        debug_assert_eq!(
+            self.phase,
+            super::Phase::Stopping,
+            "only a stop ends proposals early"
+        );
+        debug_assert!(
+            self.proposals.pending.len() <= self.deadlines.len(),
+            "every proposal has a timer"
+        );
         while let Some((_, (pending, timer))) = self.proposals.pending.pop_first() {
             self.deadlines.cancel(timer);
             self.answer_failed(pending, &MetadataError::TimedOut);

@@ -53,6 +53,11 @@ impl Shard {
             }
             QuotaCommand::Report { keeper, charges } => {
                 let left = self.quotas.keep(now.instant, &charges);
+                debug_assert_eq!(
+                    left.len(),
+                    charges.len(),
+                    "balances match charges by position"
+                );
                 self.reply(origin, QuotaReply::Kept { keeper, left });
             }
         }
@@ -60,6 +65,7 @@ impl Shard {
 
     fn alter_quotas(&mut self, now: Now, origin: Origin, changes: &[QuotaChange], mode: Mode) {
         let planned = plan_quotas(changes);
+        debug_assert_eq!(planned.len(), changes.len(), "every change gets an answer");
         let accepted: Vec<_> = planned
             .iter()
             .filter_map(|one| one.as_ref().ok())

@@ -57,6 +57,10 @@ impl Shard {
         for topic in image.topics() {
             self.sync_topic(now, topic);
         }
+        debug_assert!(
+            self.directory.orphans().all(|tp| !self.is_served_here(tp)),
+            "a partition that is led here is no orphan"
+        );
     }
 
     /// Applies the image's changes to the store.
@@ -130,6 +134,11 @@ impl Shard {
             };
             if self.is_served_here(tp) {
                 let log = self.sync_partition(now, tp, &policies);
+                debug_assert_eq!(
+                    self.directory.log_of(tp),
+                    Some(log),
+                    "a partition that is led here is served"
+                );
                 self.sync_epoch(now, log, state.leader_epoch);
                 match topic.name.as_str() {
                     OFFSETS_TOPIC => self.groups.take_over(tp, log),
@@ -145,8 +154,13 @@ impl Shard {
             self.is_served_here(tp),
             "only the owner has a partition's log"
         );
+        debug_assert!(
+            !policies.is_mirrored || policies.log.durability == Durability::Disk,
+            "a mirror acknowledges only records on disk"
+        );
         if let Some(log) = self.directory.log_of(tp) {
             if let Some(partition) = self.directory.get_mut(log) {
+                debug_assert_eq!(partition.tp, tp, "the index names this partition's log");
                 partition.rules = policies.rules;
                 partition.is_delete_policy = policies.is_delete_policy;
                 partition.is_mirrored = policies.is_mirrored;
@@ -163,6 +177,10 @@ impl Shard {
             .is_some_and(|topic| topic.is_internal);
         let leader_epoch = LeaderEpoch::ZERO;
         let bounds = self.store.bounds(log);
+        debug_assert!(
+            bounds.is_some(),
+            "a served partition has a log in the store"
+        );
         let watermark = bounds.as_ref().map(Watermark::of).unwrap_or_default();
         self.store.commit(log, watermark.high());
         self.directory.insert(Partition {
@@ -184,6 +202,10 @@ impl Shard {
 
     /// Starts the image's epoch; readers with an older one are fenced.
     fn sync_epoch(&mut self, now: Now, log: LogId, epoch: LeaderEpoch) {
+        debug_assert!(
+            self.directory.get(log).is_some(),
+            "a partition exists before its epoch starts"
+        );
         let Some(partition) = self.directory.get_mut(log) else {
             return;
         };
@@ -264,12 +286,20 @@ impl Shard {
         for log in self.directory.take_orphans_of_topic(id) {
             self.store.delete_log(now, log);
         }
+        debug_assert!(
+            self.directory.logs_of_topic(id).is_empty(),
+            "no partition of a deleted topic is served"
+        );
     }
 
     fn drop_partition(&mut self, now: Now, log: LogId) {
         let Some(mut partition) = self.directory.remove(log) else {
             return;
         };
+        debug_assert!(
+            !self.is_served_here(partition.tp),
+            "a partition that is led here keeps its log"
+        );
         self.meters.partitions.set_size(self.directory.len());
         self.groups.unload(partition.tp);
         self.transactions.unload(partition.tp);
@@ -294,7 +324,11 @@ impl Shard {
         }
         while let Some((origin, waiter)) = waiters.pop_any_fetch() {
             if let Some(timer) = waiter.timer {
-                self.deadlines.cancel(timer);
+                let due = self.deadlines.cancel(timer);
+                debug_assert!(
+                    matches!(due, super::Due::Fetch(_, owner) if owner == origin),
+                    "the timer is this fetch's"
+                );
             }
             let error = unknown_topic(&waiter.fetch.topic);
             self.reply_fetched(origin, Err(ReadError::Partition(error)));

@@ -107,6 +107,7 @@ impl Shard {
     }
 
     fn finish_readers(&mut self, log: LogId) {
+        debug_assert_eq!(self.phase, Phase::Stopping, "no reader can park after this");
         let bounds = self.visible(log);
         let gone = || ReadError::Partition(PartitionError::NotLeader);
         let fetched = || bounds.as_ref().map(empty).ok_or_else(gone);
@@ -116,7 +117,8 @@ impl Shard {
             .and_then(|one| one.waiters.pop_any_fetch())
         {
             if let Some(timer) = waiter.timer {
-                self.deadlines.cancel(timer);
+                let due = self.deadlines.cancel(timer);
+                debug_assert_eq!(due, Due::Fetch(log, origin), "the timer is this fetch's");
             }
             self.reply_fetched(origin, fetched());
         }

@@ -64,7 +64,8 @@ impl Shard {
 
     fn hold_markers(&mut self, now: Now, until: Option<Instant>) {
         if let Some(timer) = self.marker_hold.take() {
-            self.deadlines.cancel(timer);
+            let due = self.deadlines.cancel(timer);
+            debug_assert_eq!(due, Due::MarkerHold, "the timer is the hold's");
         }
         let Some(until) = until else {
             return self.release_markers(now);
@@ -80,6 +81,7 @@ impl Shard {
 
     fn row(&self, tp: TopicPartition, log: LogId) -> Option<PartitionRow> {
         let partition = self.directory.get(log)?;
+        debug_assert_eq!(partition.tp, tp, "a row describes its own partition");
         let visible = partition.visible(&self.store)?;
         let extent = self.store.extent(log)?;
         Some(PartitionRow {

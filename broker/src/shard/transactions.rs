@@ -122,6 +122,10 @@ impl Shard {
         (producer, membership): (Identity, Option<&Membership>),
         parked: Parked,
     ) {
+        debug_assert!(
+            !self.is_in(log, producer),
+            "a producer joins a partition once per transaction"
+        );
         let is_full = self.errands.parked >= WAITERS_PER_PARTITION_MAX;
         let is_internal = self.directory.get(log).is_some_and(|one| one.is_internal);
         if is_internal && !self.store.may_begin_transaction(log) {
@@ -143,6 +147,10 @@ impl Shard {
             "every join has a parked request"
         );
         self.errands.parked += 1;
+        debug_assert!(
+            self.errands.parked <= WAITERS_PER_PARTITION_MAX,
+            "parked requests are bounded"
+        );
         let waiting = self.errands.joins.entry((log, producer)).or_default();
         waiting.push(parked);
         if waiting.len() > 1 {
@@ -166,8 +174,25 @@ impl Shard {
     }
 
     fn ask(&mut self, errand: Errand, command: Command) {
+        debug_assert_eq!(
+            matches!(errand, Errand::Marker(_)),
+            matches!(
+                command,
+                Command::Partition(PartitionCommand::EndTransaction(_))
+            ),
+            "an errand matches the reply to its command"
+        );
         self.errands.last += 1;
         let ticket = Ticket(self.errands.last);
+        debug_assert_ne!(
+            ticket,
+            Ticket(0),
+            "ticket zero is for commands without an errand"
+        );
+        debug_assert!(
+            !self.errands.waiting.contains_key(&ticket),
+            "a ticket is used once"
+        );
         self.errands.waiting.insert(ticket, errand);
         let caller = Caller::broker(self.config.shard);
         let origin = Origin { caller, ticket };
@@ -210,6 +235,10 @@ impl Shard {
         result: Result<(), TransactionError>,
     ) {
         let parked = self.errands.joins.remove(&place).unwrap_or_default();
+        debug_assert!(
+            !parked.is_empty() || self.phase == super::Phase::Stopped,
+            "only a stop takes requests from their join"
+        );
         self.errands.parked -= parked.len();
         debug_assert_eq!(
             self.errands.joins.is_empty(),
@@ -240,6 +269,15 @@ impl Shard {
         enrolment: Enrolment,
         info: &BatchInfo,
     ) -> Result<(), AppendError> {
+        debug_assert!(
+            info.is_transactional,
+            "only transactional batches wait for a join"
+        );
+        debug_assert_eq!(
+            info.producer.map(|writer| (writer.id, writer.epoch)),
+            Some((producer.id, producer.epoch)),
+            "the coordinator confirmed this batch's producer"
+        );
         let sequence = info.producer.and_then(|writer| writer.base_sequence);
         let got = sequence.map_or(0, |first| first.get());
         let is_new = self.store.producer(log, producer.id).is_none();
@@ -281,6 +319,10 @@ impl Shard {
         (origin, command): (Origin, GroupCommand),
         (membership, producer): (&Membership, Identity),
     ) {
+        debug_assert!(
+            matches!(&command, GroupCommand::Commit(commit) if commit.transaction.is_some()),
+            "only transactional commits join a transaction"
+        );
         let keeper = self.partition_of_group(command.group());
         let log = keeper.and_then(|partition| self.directory.log_of(partition));
         match log {
@@ -345,6 +387,7 @@ impl Shard {
             info.is_control,
             "consumers must not see a marker as a record"
         );
+        debug_assert_eq!(info.records, 1, "a marker is one record");
         let appended = self.store.append(now, log, batch, &info);
         let last_offset = appended.map_err(super::append::refused)?.last_offset;
         partition.waiters.park_append(AppendWaiter {
@@ -372,6 +415,14 @@ impl Shard {
             .get_mut(log)
             .and_then(|partition| partition.waiters.pop_marker(flushed))
         {
+            debug_assert!(
+                marker.last_offset < flushed,
+                "a marker is acknowledged only on disk"
+            );
+            debug_assert!(
+                matches!(marker.target, AppendTarget::Marker { .. }),
+                "another waiter would get no answer"
+            );
             if let AppendTarget::Marker {
                 origin,
                 producer,
@@ -416,6 +467,14 @@ impl Shard {
     }
 
     pub(super) fn tell_transaction(&mut self, now: Now, origin: Origin, asked: Asked) {
+        debug_assert!(
+            asked.fresh.is_none()
+                || matches!(
+                    asked.command,
+                    TransactionCommand::Begin(_) | TransactionCommand::End(_)
+                ),
+            "only a begin or an end takes a new producer id"
+        );
         let Some(partition) = self.partition_of_transaction(asked.command.id()) else {
             let refused = asked.command.refused(TransactionError::NotCoordinator);
             return self.reply(origin, refused);

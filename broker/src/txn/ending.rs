@@ -77,6 +77,15 @@ impl Transactions {
             transaction.before = Some(stored.producer.epoch);
             stored.producer = fenced(stored.producer);
         }
+        debug_assert!(
+            end.enrolment == Enrolment::Implicit || stored.successor() == end.producer,
+            "an explicit end keeps the producer's identity"
+        );
+        debug_assert_eq!(
+            outcome == Outcome::Committed,
+            end.wanted == api::transaction::Wanted::Commit,
+            "the outcome is the one that the producer asked for"
+        );
         let answer = TransactionReply::Identity(Ok(stored.successor()));
         transaction.write(&mut self.desk, stored, Some((place.origin, answer)));
         transaction.arm(&mut self.desk, place.now, &self.config);
@@ -95,6 +104,10 @@ impl Transactions {
         );
         let mut stored = decided(transaction.stored.clone(), Outcome::Aborted, now);
         stored.producer = fenced(stored.producer);
+        debug_assert!(
+            stored.producer.epoch > transaction.stored.producer.epoch,
+            "the markers fence the producer"
+        );
         transaction.write(&mut self.desk, stored, None);
         transaction.arm(&mut self.desk, now, &self.config);
     }
@@ -142,6 +155,10 @@ impl Transactions {
         let Some(outcome) = transaction.stored.outcome() else {
             return;
         };
+        debug_assert!(
+            transaction.unmarked.len() <= self.unmarked,
+            "every pending marker is counted"
+        );
         for (partition, is_told) in &mut transaction.unmarked {
             if std::mem::replace(is_told, IsTold::Now) == IsTold::Now {
                 continue;
@@ -238,6 +255,10 @@ impl Transactions {
         if !transaction.is_over(&mut self.desk, now, wake_up) {
             return;
         }
+        debug_assert!(
+            transaction.stored.outcome().is_none(),
+            "a decided transaction has no timeout"
+        );
         match transaction.stored.phase {
             Phase::Ongoing => self.abort(now, id),
             Phase::Empty | Phase::CompleteCommit | Phase::CompleteAbort => {
@@ -249,6 +270,10 @@ impl Transactions {
 
     /// A write is durable.
     pub(super) fn written(&mut self, now: Now, write: WriteId, then: Then) {
+        debug_assert!(
+            then.next != Next::Forget || then.answers.is_empty(),
+            "no request waits for a tombstone"
+        );
         for (origin, reply) in then.answers {
             self.desk.reply(origin, reply.into());
         }
@@ -303,6 +328,11 @@ fn decided(stored: Stored, outcome: Outcome, now: Now) -> Stored {
     // Leftovers of the last transaction do not belong to this one.
     let is_open = stored.phase == Phase::Ongoing;
     let mut stored = stored.become_next(phase, now.wall);
+    debug_assert_eq!(
+        stored.outcome(),
+        Some(outcome),
+        "the phase records the outcome"
+    );
     if !is_open {
         stored.partitions.clear();
         stored.started = Some(now.wall);

@@ -43,6 +43,11 @@ pub(super) fn record(id: &str, stored: &Stored) -> Record {
     let next = stored.next.map(|id| (NEXT_TAG, id));
     let is_implicit = stored.enrolment == Enrolment::Implicit;
     let tags = previous.iter().chain(&next).count() + usize::from(is_implicit);
+    debug_assert_eq!(
+        Phase::from_wire(stored.phase.to_wire()),
+        Some(stored.phase),
+        "a phase reads back as itself"
+    );
     put_varint(&mut out, u32::try_from(tags).unwrap_or(0));
     for (tag, id) in previous.into_iter().chain(next) {
         put_varint(&mut out, tag);
@@ -72,6 +77,11 @@ fn key(id: &str) -> bytes::Bytes {
     let mut out = BytesMut::with_capacity(4 + id.len());
     out.put_i16(KEY_VERSION);
     put_text(&mut out, id);
+    debug_assert_eq!(
+        decode_key(&out).as_deref(),
+        Ok(id),
+        "a key reads back as its id"
+    );
     out.freeze()
 }
 

@@ -157,6 +157,10 @@ impl Transactions {
         if let Some(reply) = refused {
             self.desk.reply(place.origin, reply.into());
         }
+        debug_assert!(
+            self.known.len() <= self.slots,
+            "every known id takes a slot"
+        );
     }
 
     /// Initializes a producer. Returns the answer if no write is needed.
@@ -253,6 +257,11 @@ impl Transactions {
         }
         let is_first = !is_ongoing || are_in;
         if enrolment == Enrolment::Implicit && !is_first && !transaction.is_settled() {
+            debug_assert_eq!(
+                add.partitions.len(),
+                1,
+                "partitions join implicitly one by one"
+            );
             transaction.joining.push(Joining {
                 origin: place.origin,
                 add,
@@ -268,6 +277,11 @@ impl Transactions {
         debug_assert!(
             transaction.unmarked.is_empty(),
             "the previous transaction has all its markers"
+        );
+        debug_assert_eq!(
+            stored.successor(),
+            add.producer,
+            "only the present producer adds partitions"
         );
         stored.enrolment = enrolment;
         stored.partitions.extend(add.partitions);
@@ -315,6 +329,7 @@ impl Transactions {
     /// Evicts the least recently used ids; false if all are in use. Some clients have a new id for
     /// every transaction.
     fn make_room(&mut self, needed: usize) -> bool {
+        debug_assert!(needed > 0, "every id takes a slot");
         // Ids that come while tombstones are written share one eviction.
         if self.slots + needed <= self.config.ids_max || needed <= self.freed {
             return true;
@@ -332,7 +347,10 @@ impl Transactions {
         for transaction in self.known.values_mut().filter(old).take(last + 1) {
             self.freed += slots(&transaction.id);
             transaction.retire(&mut self.desk);
+            debug_assert!(!transaction.is_idle(), "an id is evicted once");
         }
+        debug_assert!(self.freed > last, "every chosen id was evicted");
+        debug_assert!(self.freed <= self.slots, "only taken slots are freed");
         if self.slots > 2 * self.config.ids_max {
             // The log has refused earlier tombstones, so these count only when they are written.
             self.freed = 0;
@@ -368,6 +386,10 @@ impl Transactions {
         request: Request,
         fresh: Fresh,
     ) -> Option<TransactionReply> {
+        debug_assert!(
+            !matches!(request, Request::Describe(_)),
+            "a description never waits"
+        );
         let refused = request.refused(TransactionError::Ending);
         let id = request.id().to_owned();
         debug_assert!(
@@ -387,6 +409,10 @@ impl Transactions {
             let key = || TimerKey::Patience(id);
             self.desk.timers.set(&mut transaction.patience, due, key);
         }
+        debug_assert!(
+            transaction.patience.is_set(),
+            "a waiting request has a deadline"
+        );
         transaction.waiting.push_back(Waiting {
             origin: place.origin,
             request,
@@ -404,9 +430,18 @@ impl Transactions {
             transaction.stored.outcome().is_none(),
             "requests resume after the markers"
         );
+        debug_assert!(
+            transaction.unmarked.is_empty(),
+            "no marker is pending when requests resume"
+        );
+        debug_assert!(
+            transaction.waiting.len() <= WAITING_MAX,
+            "waiting requests are bounded"
+        );
         transaction.patience.clear();
         let partition = transaction.partition;
         for waiting in std::mem::take(&mut transaction.waiting) {
+            debug_assert_eq!(waiting.request.id(), id, "a request waits at its own id");
             let place = Place {
                 now,
                 origin: waiting.origin,
@@ -430,6 +465,10 @@ impl Transactions {
         if !timers.has_passed(&mut transaction.patience, wake_up, now.instant) {
             return;
         }
+        debug_assert!(
+            !transaction.waiting.is_empty(),
+            "the deadline is set only while requests wait"
+        );
         for waiting in std::mem::take(&mut transaction.waiting) {
             waiting.fail(&mut self.desk, TransactionError::Ending);
         }

@@ -104,6 +104,11 @@ impl Stored {
     }
 
     fn judge_explicit_end(&self, end: &End) -> Ending {
+        debug_assert_eq!(
+            end.enrolment,
+            Enrolment::Explicit,
+            "this table is for ends that keep the epoch"
+        );
         if let Err(error) = self.check(end.producer) {
             return Ending::Refused(error);
         }
@@ -125,6 +130,11 @@ impl Stored {
 
     /// Each transaction has an epoch of its own, so that a repeated request is known by the epoch before.
     fn judge_implicit_end(&self, end: &End) -> Ending {
+        debug_assert_eq!(
+            end.enrolment,
+            Enrolment::Implicit,
+            "this table is for ends that bump the epoch"
+        );
         let invalid = Ending::Refused(TransactionError::InvalidState);
         let is_renewed = self.previous == Some(end.producer.id)
             && end.producer.epoch.get() >= EPOCH_USED_UP

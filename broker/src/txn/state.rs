@@ -230,6 +230,10 @@ pub(super) enum IsTold {
 
 impl Transaction {
     pub(super) fn new(id: String, partition: TopicPartition, stored: Stored) -> Self {
+        debug_assert!(
+            id.len() <= crate::coordinator::wire::TEXT_BYTES_MAX,
+            "an id fits the key of its record"
+        );
         Self {
             id,
             partition,
@@ -266,6 +270,38 @@ impl Transaction {
         stored: Stored,
         answers: impl IntoIterator<Item = (Origin, TransactionReply)>,
     ) {
+        debug_assert!(
+            self.stored.outcome().is_none() || stored.outcome().is_none(),
+            "an outcome is written once"
+        );
+        debug_assert!(
+            stored.producer.id == self.stored.producer.id
+                || stored.previous == Some(self.stored.producer.id),
+            "a replaced producer id is remembered"
+        );
+        debug_assert!(
+            stored.producer.id == self.stored.producer.id || stored.producer.epoch.get() == 0,
+            "a new producer id starts at epoch zero"
+        );
+        debug_assert!(
+            stored.phase != Phase::Ongoing || stored.producer == self.stored.producer,
+            "adding partitions keeps the producer"
+        );
+        debug_assert!(
+            stored.phase == Phase::Ongoing
+                || stored.outcome().is_some()
+                || stored.partitions.is_empty(),
+            "only an unfinished transaction has partitions"
+        );
+        debug_assert!(
+            self.stored.phase != Phase::Ongoing
+                || stored.partitions.is_superset(&self.stored.partitions),
+            "no partition leaves an open transaction"
+        );
+        debug_assert!(
+            self.stored.phase != Phase::Ongoing || stored.started == self.stored.started,
+            "an open transaction keeps its start time"
+        );
         let next = match stored.outcome() {
             Some(_) => Next::Mark,
             None => Next::Nothing,
@@ -302,6 +338,10 @@ impl Transaction {
             next: Next::Forget,
         };
         let write = desk.append(self.partition, vec![records::tombstone(&self.id)], then);
+        debug_assert!(
+            self.writes.back().is_none_or(|(last, _)| *last < write),
+            "writes are queued in order"
+        );
         self.writes.push_back((write, self.stored.clone()));
     }
 
@@ -312,6 +352,10 @@ impl Transaction {
 
     /// Rolls back a refused write, unless a later write includes its change.
     pub(super) fn not_written(&mut self, write: WriteId) {
+        debug_assert!(
+            self.writes.iter().is_sorted_by_key(|(one, _)| *one),
+            "a rollback relies on the order of writes"
+        );
         let Some(at) = self.writes.iter().position(|(one, _)| *one == write) else {
             return;
         };

@@ -11,7 +11,7 @@ mod tests;
 use super::{Finding, Source, tokens};
 
 /// Assertions per 100 functions.
-pub(super) const FLOORS: &[(&str, usize)] = &[("broker", 16), ("raft", 51), ("storage", 52)];
+pub(super) const FLOORS: &[(&str, usize)] = &[("broker", 54), ("raft", 51), ("storage", 52)];
 
 /// A count may exceed its floor by this much. Without a bound, a gain could be lost again unnoticed.
 const SLACK: usize = 5;

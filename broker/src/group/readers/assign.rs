@@ -81,6 +81,10 @@ impl Demand<'_> {
     fn subscriptions_of_topics(&self) -> Vec<Vec<usize>> {
         let mut of_topic = vec![Vec::new(); self.topics.len()];
         for (subscription, topics) in self.subscriptions.iter().enumerate() {
+            debug_assert!(
+                topics.is_sorted(),
+                "subscriptions are searched by bisection"
+            );
             for topic in *topics {
                 of_topic[*topic].push(subscription);
             }
@@ -128,6 +132,10 @@ fn range(group: &Demand<'_>) -> Vec<(usize, BTreeSet<TopicPartition>)> {
             targets[*reader].extend(own);
             from += share;
         }
+        debug_assert!(
+            line.is_empty() || from == *partitions,
+            "the ranges cover a subscribed topic"
+        );
     }
     changed(targets.into_iter().enumerate(), subscribers)
 }
@@ -210,6 +218,11 @@ impl<'a> Plan<'a> {
                 }
             }
         }
+        debug_assert_eq!(
+            plan.starts.len(),
+            group.topics.len() + 1,
+            "the total follows the last topic"
+        );
         plan
     }
 
@@ -239,6 +252,10 @@ impl<'a> Plan<'a> {
     }
 
     fn rank(&mut self) {
+        debug_assert!(
+            self.ranks.iter().all(Ranks::is_empty),
+            "members are ranked once"
+        );
         let mut ranks = vec![Vec::new(); self.ranks.len()];
         let subscribers = self.group.subscribers.iter().zip(&self.loads);
         for (reader, (subscriber, load)) in subscribers.enumerate() {
@@ -261,6 +278,11 @@ impl<'a> Plan<'a> {
 
     /// Sets a reader's load and keeps `fronts` consistent.
     fn load(&mut self, reader: usize, load: usize, fronts: &mut Ranks) {
+        debug_assert_eq!(
+            self.loads.get(reader).map(|old| old.abs_diff(load)),
+            Some(1),
+            "partitions move one at a time"
+        );
         let ranks = &mut self.ranks[self.group.subscribers[reader].subscription];
         if let Some(front) = ranks.first() {
             fronts.remove(front);
@@ -293,6 +315,10 @@ impl<'a> Plan<'a> {
             self.owners[partition] = Some(reader);
             self.load(reader, load + 1, &mut fronts);
         }
+        debug_assert!(
+            self.is_dealt(topic),
+            "every subscribed partition gets an owner"
+        );
     }
 
     /// Moves partitions from the most to the least loaded members. Returns the number moved.
@@ -335,6 +361,7 @@ impl<'a> Plan<'a> {
                 self.subscriptions[topic].contains(&self.group.subscribers[to].subscription),
                 "only a subscriber gets a partition"
             );
+            debug_assert_ne!(from, to, "a move changes the owner");
             givers.insert((most - 1, from));
             givers.remove(&(least, to));
             givers.insert((least + 1, to));
@@ -348,6 +375,11 @@ impl<'a> Plan<'a> {
     }
 
     fn into_targets(self) -> Vec<(usize, BTreeSet<TopicPartition>)> {
+        debug_assert_eq!(
+            self.loads.iter().sum::<usize>(),
+            self.owners.iter().flatten().count(),
+            "loads mirror the owners"
+        );
         let others = self.is_other.iter().enumerate();
         let others = others.filter(|(_, is_other)| **is_other);
         let mut targets: BTreeMap<usize, BTreeSet<TopicPartition>> = others

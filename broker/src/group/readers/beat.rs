@@ -151,6 +151,10 @@ impl Group {
             self.readers.begin_targets();
             effects.meters.rebalances.add(1);
         }
+        debug_assert!(
+            self.readers.target_epoch.get() > 0 || self.readers.epoch.get() == 0,
+            "a group with an epoch has targets"
+        );
         let is_news = self.reconcile(effects, now.instant, &id, owned.as_ref());
         self.refresh_reader(effects, now.instant, &id);
         let reader = self.readers.members.get(&id);
@@ -168,6 +172,10 @@ impl Group {
 
     /// Creates the member if it is new, and returns its id.
     fn enrol(&mut self, effects: &mut Effects, found: Found, beat: &mut Beat) -> String {
+        debug_assert!(
+            matches!(found, Found::Known) || beat.wish == Wish::Join,
+            "only a join makes a member"
+        );
         if beat.member.is_empty() {
             beat.member = effects.member_id(&beat.client_id);
         }
@@ -219,6 +227,11 @@ impl Group {
         now: Instant,
         topics: &dyn Topics,
     ) {
+        debug_assert_eq!(
+            self.phase,
+            Phase::Consumer,
+            "only a consumer group resolves topics"
+        );
         let readers = &mut self.readers;
         // Run at most one matching step per pause, however many heartbeats arrive.
         let is_pausing = readers.subscriptions.patterns.next.is_set();
@@ -287,9 +300,17 @@ impl Group {
         } else if !is_limited {
             self.limit_reader(effects, now, id);
         }
+        debug_assert!(
+            step.kind != Change::Nothing || step.given_up.is_empty(),
+            "a release is recorded"
+        );
         if step.kind == Change::Nothing {
             return false;
         }
+        debug_assert!(
+            !is_revoking || step.taken.is_empty(),
+            "a member releases before it takes"
+        );
         self.readers.release(number, step.given_up);
         debug_assert!(
             step.taken.iter().all(|one| self
@@ -332,6 +353,10 @@ impl Group {
     }
 
     fn pause_reader(&mut self, id: &str) {
+        debug_assert!(
+            self.readers.members.contains_key(id),
+            "the member was validated"
+        );
         let Some(reader) = self.readers.members.get_mut(id) else {
             return;
         };
@@ -378,6 +403,10 @@ impl Group {
 
     /// Starts a member's session anew.
     pub(super) fn refresh_reader(&mut self, effects: &mut Effects, now: Instant, id: &str) {
+        debug_assert!(
+            self.readers.members.contains_key(id),
+            "only a member has a session"
+        );
         let session = self.readers.pace.session_ms;
         let session = session.map(|ms| Duration::from_millis(ms.into()));
         let session = session.unwrap_or(effects.config.reader_session);
@@ -392,6 +421,10 @@ impl Group {
 
     /// Starts the member's rebalance timeout.
     pub(super) fn limit_reader(&mut self, effects: &mut Effects, now: Instant, id: &str) {
+        debug_assert!(
+            self.readers.members.contains_key(id),
+            "only a member can be overdue"
+        );
         if let Some(reader) = self.readers.members.get_mut(id) {
             let due = now.after(Duration::from_millis(reader.rebalance_timeout_ms.into()));
             let timers = &mut effects.desk.timers;
@@ -458,6 +491,10 @@ impl Readers {
                 false => Err(GroupError::FencedEpoch),
             };
         }
+        debug_assert!(
+            matches!(beat.wish, Wish::Join),
+            "a leaving member is no newcomer"
+        );
         let found = self.newcomer(beat);
         if let Found::Back(old) = &found
             && let Some(reader) = self.members.get(old)
@@ -472,6 +509,10 @@ impl Readers {
     /// Classifies a joining member.
     pub(super) fn newcomer(&self, beat: &Beat) -> Found {
         let holder = beat.instance.as_ref().and_then(|one| self.statics.get(one));
+        debug_assert!(
+            holder.is_none_or(|id| self.members.contains_key(id)),
+            "an instance id names a member"
+        );
         match holder.filter(|id| **id != beat.member) {
             Some(old) => Found::Back(old.clone()),
             None if self.members.contains_key(&beat.member) => Found::Known,
@@ -548,6 +589,10 @@ impl Readers {
         if is_other {
             self.begin_epoch();
         }
+        debug_assert!(
+            self.statics.len() <= self.members.len(),
+            "a member has one instance id"
+        );
     }
 
     /// Only a joining member has epoch 0. If the topics are not known yet, the first target is
@@ -565,6 +610,7 @@ impl Readers {
         if !self.subscriptions.refresh(&mut self.topics, topics) {
             return;
         }
+        debug_assert!(self.topics.is_some(), "the hash is of resolved topics");
         let hash = hash_of(self.topics.iter().flatten());
         let is_same = is_first && self.topics_hash == hash;
         if self.topics_hash != hash {

@@ -31,6 +31,10 @@ impl Group {
         join: Join,
         topics: &dyn Topics,
     ) {
+        debug_assert!(
+            !self.readers.is_empty(),
+            "an empty group turns classic for a classic join"
+        );
         let member = join.member.clone();
         let result = self.take_join(effects, place.now, join, topics);
         let result = result.map_err(|(error, id)| JoinRefused {
@@ -50,6 +54,7 @@ impl Group {
         join: Join,
         topics: &dyn Topics,
     ) -> Result<Joined, (GroupError, Option<String>)> {
+        debug_assert!(!join.protocols.is_empty(), "the join was validated");
         self.check_classic(&join).map_err(|error| (error, None))?;
         if join.member.is_empty() && join.requires_known_member && join.instance.is_none() {
             let id = effects.member_id(&join.client_id);
@@ -188,6 +193,11 @@ impl Group {
 
     /// Whether all partitions that a member waits for have been released.
     fn can_take_more(&self, reader: &Reader) -> bool {
+        debug_assert_eq!(
+            reader.standing.progress,
+            Progress::Waiting,
+            "only a waiting member lacks partitions"
+        );
         let mut missing = reader.target.iter();
         missing.all(|one| {
             let is_held = reader.standing.assigned.contains_key(one);
@@ -198,12 +208,17 @@ impl Group {
     /// Requires the member to rejoin. The first call starts its rebalance timeout.
     fn call_in(&mut self, effects: &mut Effects, now: Now, id: &str) {
         let reader = self.readers.members.get(id);
+        debug_assert!(
+            reader.is_some_and(|reader| reader.classic.is_some()),
+            "only classic members rejoin"
+        );
         if reader.is_some_and(|reader| !reader.overdue.is_set()) {
             self.limit_reader(effects, now.instant, id);
         }
     }
 
     fn classic_member(&self, key: &MemberKey) -> Result<String, GroupError> {
+        debug_assert!(self.members.is_empty(), "classic members were converted");
         let id = self.readers.named(&key.member, key.instance.as_deref())?;
         let reader = self.readers.members.get(&id);
         let reader = reader.filter(|reader| reader.classic.is_some());

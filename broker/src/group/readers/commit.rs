@@ -20,6 +20,11 @@ impl Group {
     /// # Errors
     /// The error for all elements.
     pub(in crate::group) fn admit_reader(&self, key: &MemberKey) -> Result<(), GroupError> {
+        debug_assert_eq!(
+            self.member_count(),
+            self.readers.len(),
+            "a tool cannot commit past members of another protocol"
+        );
         let Some(epoch) = key.generation else {
             return match self.readers.is_empty() {
                 true => Ok(()),
@@ -43,7 +48,12 @@ impl Group {
         if epoch == reader.standing.epoch {
             return;
         }
+        debug_assert!(epoch < reader.standing.epoch, "a future epoch was refused");
         plan.refuse(|key, value| {
+            debug_assert!(
+                value.topic_id.is_some(),
+                "a new commit names its topic's id"
+            );
             let place = value.topic_id.map(|topic| TopicPartition {
                 topic,
                 partition: key.partition,

@@ -66,6 +66,11 @@ impl Group {
         let mut readers = readers.ok_or(GroupError::ForeignMembers)?;
         let standings = readers.iter_mut().map(|(_, reader)| &mut reader.standing);
         leave_one_holder(standings.collect());
+        debug_assert_eq!(
+            readers.len(),
+            self.members.len(),
+            "an upgrade drops no member"
+        );
         self.dissolve(effects);
         self.enter(Phase::Consumer, now.wall);
         self.protocol_type = CONSUMER_PROTOCOL_TYPE.to_owned();
@@ -89,6 +94,10 @@ impl Group {
             ];
             self.readers.unwritten.extend(parts);
         }
+        debug_assert!(
+            self.readers.epoch > self.generation,
+            "epochs go on from the last generation"
+        );
         Ok(())
     }
 
@@ -147,6 +156,10 @@ impl Group {
         debug_assert!(self.statics.is_empty(), "an instance id names a member");
         debug_assert!(self.supported.is_empty(), "only members offer protocols");
         debug_assert!(self.pending_sync.is_empty(), "only members sync");
+        debug_assert!(
+            self.pending.is_empty(),
+            "issued ids end with the classic protocol"
+        );
     }
 
     /// Downgrades the group once only classic members remain.
@@ -181,6 +194,10 @@ impl Group {
                 members.push((id, member));
             }
         }
+        debug_assert!(
+            self.readers.statics.is_empty(),
+            "instance ids move with their members"
+        );
         let parts = [Part::Classic, Part::Epoch, Part::TargetEpoch];
         self.readers.unwritten.extend(parts);
         // Use the epoch that the members know, so that they see an ordinary rebalance.

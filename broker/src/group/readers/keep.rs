@@ -55,6 +55,11 @@ impl Group {
 
     /// The current record of a part; a tombstone if the part is gone.
     fn record_of(&self, part: &Part) -> Record {
+        debug_assert_ne!(
+            self.phase,
+            Phase::Dead,
+            "no record follows the group's tombstone"
+        );
         if let (Part::Streams(piece), Some(streams)) = (part, &self.streams) {
             return Record {
                 value: streams.value(piece),
@@ -65,6 +70,10 @@ impl Group {
         if *part != Part::Classic {
             return records::record(&self.name, part, (&self.readers, is_managed));
         }
+        debug_assert!(
+            !self.is_assigning,
+            "old assignments never overwrite new ones"
+        );
         match is_managed || self.phase == Phase::Streams {
             true => group_tombstone(&self.name),
             false => self.record(None),
@@ -73,6 +82,7 @@ impl Group {
 
     /// Tombstones for every member record that may be in the log, and their parts.
     pub(in crate::group) fn bury_readers(&mut self) -> (Vec<Record>, BTreeSet<Part>) {
+        debug_assert_eq!(self.phase, Phase::Dead, "only a dead group is buried");
         debug_assert!(self.readers.is_empty(), "live members get no tombstones");
         let mut parts = std::mem::take(&mut self.readers.unwritten);
         // Writes in flight may still succeed or fail.
@@ -89,6 +99,10 @@ impl Group {
         origin: Origin,
         reply: GroupReply,
     ) {
+        debug_assert!(
+            self.phase != Phase::Consumer || self.readers.unwritten.is_empty(),
+            "changes go to the log before their answer"
+        );
         match self.readers.writes.last_key_value() {
             Some((write, _)) => self.readers.waiting.push_back((*write, origin, reply)),
             None => effects.reply(origin, reply),
@@ -107,6 +121,10 @@ impl Group {
         }
         self.readers
             .refuse_waiting(effects, GroupError::NotAvailable);
+        debug_assert!(
+            self.readers.waiting.is_empty(),
+            "no answer shows a refused change"
+        );
     }
 
     /// A batch is durable.
@@ -134,6 +152,7 @@ impl Group {
         for id in ids {
             readers.remove(effects, &self.name, &id);
         }
+        debug_assert!(readers.waiting.is_empty(), "no request is left unanswered");
         let next = &mut readers.subscriptions.patterns.next;
         effects
             .desk
@@ -145,6 +164,10 @@ impl Group {
 impl Readers {
     /// Marks the group's own records for deletion.
     pub(in crate::group) fn forget_group(&mut self) {
+        debug_assert!(
+            self.members.is_empty(),
+            "a group with members keeps its records"
+        );
         let parts = [Part::Classic, Part::Epoch, Part::TargetEpoch];
         self.unwritten.extend(parts);
     }

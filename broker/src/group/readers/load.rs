@@ -43,6 +43,10 @@ impl Loaded {
         value: Option<&[u8]>,
         timestamp: Timestamp,
     ) -> Result<(), RecordError> {
+        debug_assert!(
+            !matches!(part, Part::Streams(_)),
+            "streams records have their own replay"
+        );
         self.changed = self.changed.max(timestamp);
         match &part {
             Part::Classic | Part::Streams(_) => {}
@@ -76,6 +80,10 @@ impl Loaded {
 
     /// Drops an obsolete classic group record that has no tombstone.
     pub(in crate::group) fn drop_classic(&mut self) {
+        debug_assert!(
+            self.epoch.is_some(),
+            "only an epoch supersedes the classic record"
+        );
         self.dropped.insert(Part::Classic);
     }
 
@@ -93,12 +101,21 @@ impl Loaded {
 
     /// Restores a group's members. The next batch rewrites or deletes inconsistent records.
     pub(in crate::group) fn restore(mut self, group: &mut Group, effects: &mut Effects, now: Now) {
+        debug_assert!(!self.is_nothing(), "a deleted group is not restored");
+        debug_assert!(
+            group.readers.unwritten.is_empty(),
+            "no queued record is overwritten"
+        );
         group.has_records = true;
         let Some((epoch, topics_hash)) = self.epoch else {
             self.drop_members();
             group.readers.unwritten = self.dropped;
             return;
         };
+        debug_assert!(
+            group.members.is_empty(),
+            "the replay keeps the members of one protocol"
+        );
         group.since = self.changed;
         group.phase = Phase::Consumer;
         CONSUMER_PROTOCOL_TYPE.clone_into(&mut group.protocol_type);

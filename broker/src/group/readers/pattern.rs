@@ -130,11 +130,19 @@ impl Patterns {
         self.bytes += TEXT_BYTES + pattern.len();
         self.known.insert(pattern.to_owned(), known);
         self.due.insert((self.turns, pattern.to_owned()));
+        debug_assert!(
+            self.due.len() <= self.known.len(),
+            "an expression is queued once"
+        );
     }
 
     /// Drops a reference to an expression. Its matches are kept for now, in case the member rejoins
     /// at once.
     pub(super) fn remove(&mut self, pattern: &str) {
+        debug_assert!(
+            self.known.contains_key(pattern),
+            "an expression in use is kept"
+        );
         if let Some(known) = self.known.get_mut(pattern) {
             known.users -= 1;
             if known.users == 0 {
@@ -155,6 +163,11 @@ impl Patterns {
             self.scan.take_if(|scan| scan.pattern == pattern);
             self.due.remove(&(known.turn, pattern));
         }
+        debug_assert_eq!(
+            self.known.is_empty(),
+            self.bytes == 0,
+            "bytes mirror the expressions"
+        );
     }
 
     /// Whether every expression that existed at the first scan has been resolved.
@@ -221,10 +234,21 @@ impl Patterns {
                 self.due.insert((known.turn, pattern.clone()));
             }
         }
+        debug_assert_eq!(
+            self.due.len(),
+            self.known.len(),
+            "every expression is queued once"
+        );
     }
 
     fn begin(&mut self, work: &mut Work) -> Option<Scan> {
+        debug_assert!(self.scan.is_none(), "one scan runs at a time");
         let (turn, pattern) = self.due.pop_first()?;
+        debug_assert_eq!(
+            self.known.get(&pattern).map(|known| known.turn),
+            Some(turn),
+            "the queue mirrors the expressions"
+        );
         // The expression compiled when it arrived. An invalid one from the log matches nothing.
         let programs = VecDeque::from(compile(&pattern).unwrap_or_default());
         let bytes = programs.iter().map(|program| program.bytes);
@@ -240,6 +264,14 @@ impl Patterns {
 
     /// Stores the matches of an expression.
     fn conclude(&mut self, scan: Scan, names: &mut Names) {
+        debug_assert!(
+            scan.programs.is_empty(),
+            "only a finished scan replaces the matches"
+        );
+        debug_assert!(
+            self.known.contains_key(&scan.pattern),
+            "a scan ends with its expression"
+        );
         let Some(known) = self.known.get_mut(&scan.pattern) else {
             return;
         };
@@ -298,6 +330,10 @@ impl Scan {
         work: &mut Work,
     ) -> Look {
         while let Some(program) = self.programs.front() {
+            debug_assert!(
+                program.bytes <= PROGRAM_BYTES_MAX,
+                "a step has room for one name"
+            );
             let names = topics.names_after(&self.after, NAMES_AT_ONCE);
             let mut is_last = names.len() < NAMES_AT_ONCE;
             for name in names {
@@ -369,6 +405,7 @@ impl Program {
 
     /// The cursor just before the names with its prefix.
     fn start(&self) -> String {
+        debug_assert!(self.prefix.is_ascii(), "the cursor is computed for ASCII");
         let mut start = self.prefix.clone();
         if let Some(last) = start.pop() {
             // Names are ASCII: no name lies between this and the prefix.

@@ -156,6 +156,15 @@ impl Standing {
             step.taken.is_empty() || self.epoch == goal.epoch,
             "partitions are granted in the target's epoch"
         );
+        debug_assert!(
+            self.revoking.is_empty() || self.epoch == before.0,
+            "a revoking member keeps its epoch"
+        );
+        debug_assert_eq!(
+            self.progress == Progress::Revoking,
+            !self.revoking.is_empty(),
+            "progress mirrors the revoked partitions"
+        );
         step
     }
 
@@ -165,6 +174,10 @@ impl Standing {
         goal: &Goal<'_>,
         is_free: impl Fn(&TopicPartition) -> bool,
     ) -> Vec<TopicPartition> {
+        debug_assert!(
+            self.assigned.keys().all(|one| goal.target.contains(one)),
+            "partitions outside the target were revoked"
+        );
         debug_assert!(
             self.revoking.is_empty(),
             "a member releases before it advances"

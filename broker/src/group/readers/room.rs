@@ -37,6 +37,10 @@ impl ClassicReader {
 impl Reader {
     /// Bytes of the member's client-supplied data.
     pub(super) fn said(&self, id: &str) -> usize {
+        debug_assert!(
+            self.subscription.bytes >= NAME_BYTES * self.topics.len(),
+            "every subscribed name is counted"
+        );
         let texts = [&self.instance, &self.rack, &self.pattern];
         let texts: usize = texts.into_iter().map(|text| optional(text.as_ref())).sum();
         let classic = self.classic.as_ref().map_or(0, ClassicReader::bytes);
@@ -69,6 +73,10 @@ impl Group {
         beat: &Beat,
         classic: Option<&ClassicReader>,
     ) -> Result<(), GroupError> {
+        debug_assert!(
+            matches!(beat.wish, Wish::Join | Wish::Stay(_)),
+            "leaving needs no room"
+        );
         let config = &effects.config;
         let own = self.brought(beat);
         if own.is_none() && beat.wish == Wish::Join && self.member_count() >= config.members_max {
@@ -80,6 +88,7 @@ impl Group {
             Phase::Consumer => self.readers.said,
             _ => self.metadata_bytes_without(None),
         };
+        debug_assert!(own <= others, "a member's data is part of the group's");
         let is_full = bytes > config.protocol_bytes_max
             || others.saturating_sub(own) + bytes > config.group_bytes_max
             || effects.held.saturating_sub(own) + bytes > config.held_bytes_max;

@@ -33,6 +33,7 @@ impl Names {
     /// Adds a reference to a name.
     pub(super) fn add(&mut self, name: &str) {
         if let Some(count) = self.counts.get_mut(name) {
+            debug_assert!(*count > 0, "no unused name is kept");
             *count += 1;
         } else {
             self.counts.insert(name.to_owned(), 1);
@@ -95,6 +96,7 @@ impl Subscriptions {
         let pattern = pattern.unwrap_or_default();
         let shared = self.all.get_mut(topics);
         if let Some(shared) = shared.and_then(|shared| shared.get_mut(pattern)) {
+            debug_assert!(shared.members > 0, "no unused subscription is kept");
             shared.members += 1;
             return shared.share;
         }
@@ -212,6 +214,7 @@ impl Subscriptions {
         let mut places: Vec<&[usize]> = Vec::new();
         let mut numbers = BTreeMap::new();
         for (names, by_pattern) in &mut self.all {
+            debug_assert!(!by_pattern.is_empty(), "no unused set of topics is kept");
             for (pattern, shared) in by_pattern {
                 let own = shared.places.get_or_insert_with(|| {
                     let names = names.iter().chain(self.patterns.topics_of(pattern));
@@ -226,6 +229,11 @@ impl Subscriptions {
                 places.push(own);
             }
         }
+        debug_assert_eq!(
+            numbers.len(),
+            places.len(),
+            "subscriptions have distinct numbers"
+        );
         (places, numbers)
     }
 }

@@ -104,6 +104,11 @@ pub(super) fn assign(demand: &Demand, candidates: &[Candidate<'_>]) -> Vec<Tasks
             break;
         }
     }
+    debug_assert_eq!(
+        loads.tasks.iter().sum::<usize>(),
+        stateful.len() * replicas + stateless.len(),
+        "loads mirror the replicas"
+    );
     for slot in stateful.iter().chain(&stateless) {
         assert!(!slot.members.is_empty(), "the quotas cover every task");
         let roles = std::iter::once(Role::Active).chain(std::iter::repeat(Role::Standby));
@@ -115,6 +120,7 @@ pub(super) fn assign(demand: &Demand, candidates: &[Candidate<'_>]) -> Vec<Tasks
 }
 
 fn slots<'a>(tasks: &'a [Task], candidates: &[Candidate<'_>]) -> Vec<Slot<'a>> {
+    debug_assert!(tasks.is_sorted(), "tasks are searched by bisection");
     let slots = tasks.iter().map(|task| Slot {
         task,
         claims: Vec::new(),
@@ -155,10 +161,19 @@ fn place_actives(slots: &mut [Slot<'_>], loads: &mut Loads) {
     quota.place(slots, loads, |_, loads, quota| {
         loads.idlest().find(|member| quota.has_room(loads, *member))
     });
+    debug_assert_eq!(quota.extras, 0, "the remainder is shared out");
+    debug_assert!(
+        loads
+            .tasks
+            .iter()
+            .all(|tasks| (quota.even..=quota.even + 1).contains(tasks)),
+        "members differ by at most one active task"
+    );
 }
 
 fn place_standbys(slots: &mut [Slot<'_>], loads: &mut Loads, replicas: usize) {
     for slot in slots.iter_mut() {
+        debug_assert_eq!(slot.members.len(), 1, "the active member comes first");
         for (_, member) in &slot.claims {
             if slot.members.len() < replicas && loads.is_apart(*member, &slot.members) {
                 slot.members.push(*member);
@@ -173,6 +188,11 @@ fn place_standbys(slots: &mut [Slot<'_>], loads: &mut Loads, replicas: usize) {
             slot.members.push(member);
             loads.change(member, 1);
         }
+        debug_assert_eq!(
+            slot.members.len(),
+            replicas,
+            "there is a process for every replica"
+        );
     }
 }
 
@@ -186,6 +206,10 @@ fn level_standbys(slots: &mut [Slot<'_>], loads: &mut Loads) -> bool {
             let beside = std::iter::once(loads.idlest_beside(from));
             let mut others = beside.chain(loads.idlest_apart(&slot.members));
             if let Some(to) = others.find(|to| loads.tasks[*to] + 1 < loads.tasks[from]) {
+                debug_assert!(
+                    !slot.members.contains(&to),
+                    "a member has one replica of a task"
+                );
                 slot.members[at] = to;
                 loads.change(from, -1);
                 loads.change(to, 1);
@@ -220,12 +244,25 @@ impl Loads {
     fn change(&mut self, member: usize, by: isize) {
         let process = &mut self.processes[self.process_of[member]];
         let tasks = &mut self.tasks[member];
+        debug_assert!(
+            process.threads.contains(&(*tasks, member)),
+            "a process mirrors the loads of its threads"
+        );
+        debug_assert!(
+            tasks.checked_add_signed(by).is_some(),
+            "a member gives up only what it has"
+        );
         self.ranks.remove(&process.rank());
         process.threads.remove(&(*tasks, member));
         *tasks = tasks.saturating_add_signed(by);
         process.tasks = process.tasks.saturating_add_signed(by);
         process.threads.insert((*tasks, member));
         self.ranks.insert(process.rank());
+        debug_assert_eq!(
+            self.ranks.len(),
+            self.processes.len(),
+            "every process has one rank"
+        );
     }
 
     /// The idlest thread of every process, the best first.
@@ -264,6 +301,10 @@ impl Quota {
         for member in 0..members {
             quota.charge(loads, member);
         }
+        debug_assert!(
+            quota.extras_by_process.iter().sum::<usize>() >= quota.extras,
+            "the processes have room for the remainder"
+        );
         quota
     }
 
@@ -276,6 +317,7 @@ impl Quota {
     ) {
         for slot in slots.iter_mut().filter(|slot| slot.members.is_empty()) {
             if let Some(member) = choose(slot, loads, self) {
+                debug_assert!(self.has_room(loads, member), "a choice respects the quota");
                 slot.members.push(member);
                 loads.change(member, 1);
                 self.charge(loads, member);

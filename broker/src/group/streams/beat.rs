@@ -61,6 +61,10 @@ impl Streams {
         turn: &mut Turn<'_>,
         mut beat: StreamsBeat,
     ) -> Result<StreamsBeaten, StreamsRefused> {
+        debug_assert_eq!(
+            beat.group, self.name,
+            "timers are keyed by the sender's group"
+        );
         self.look_at_topics(turn);
         match beat.wish {
             Wish::Join => self.join(turn, &mut beat)?,
@@ -130,6 +134,18 @@ impl Streams {
         if self.remove(turn.effects, id).is_some() {
             self.begin_epoch();
         }
+        debug_assert!(
+            thread
+                .profile
+                .instance
+                .as_ref()
+                .is_none_or(|one| !self.statics.contains_key(one)),
+            "the instance id was released"
+        );
+        debug_assert!(
+            thread.standing.revoking.is_empty(),
+            "a joining member has stopped its tasks"
+        );
         self.insert(id, thread);
         Ok(())
     }
@@ -150,6 +166,10 @@ impl Streams {
     fn place_of(&self, turn: &Turn<'_>, beat: &StreamsBeat) -> Result<String, GroupError> {
         let instance = beat.profile.instance.as_ref();
         let holder = instance.and_then(|instance| self.statics.get(instance));
+        debug_assert!(
+            holder.is_none_or(|id| self.members.contains_key(id)),
+            "an instance id names a member"
+        );
         let place = holder.unwrap_or(&beat.member);
         let before = match self.members.get(place) {
             Some(old) if *place != beat.member && old.standing.presence == Presence::Here => {
@@ -166,6 +186,10 @@ impl Streams {
 
     /// Whether a member may grow from one weight to another.
     fn check_room(&self, turn: &Turn<'_>, bytes: std::ops::Range<usize>) -> Result<(), GroupError> {
+        debug_assert!(
+            bytes.start <= self.said,
+            "a member's data is part of the group's"
+        );
         let config = &turn.effects.config;
         let fits = bytes.end <= config.protocol_bytes_max
             && self.said + bytes.len() <= config.group_bytes_max
@@ -189,6 +213,10 @@ impl Streams {
     }
 
     fn check_owned(&self, thread: &Thread, owned: Option<&Tasks>) -> Result<(), StreamsRefused> {
+        debug_assert!(
+            self.seen.is_some(),
+            "tasks are checked against a resolved layout"
+        );
         let owned = owned.filter(|_| self.layout.obstacle.is_none());
         // A member may still hold tasks of a topic that was created again with fewer partitions.
         let unknown = owned.into_iter().flatten().find(|replica| {
@@ -210,6 +238,10 @@ impl Streams {
         let Some(profile) = changed(&thread.profile, std::mem::take(&mut beat.profile)) else {
             return Ok(());
         };
+        debug_assert_eq!(
+            profile.instance, thread.profile.instance,
+            "only a join changes the instance id"
+        );
         let rest = thread.weight - self.profile_weight(id, &thread.profile);
         let after = rest + self.profile_weight(id, &profile);
         self.check_room(turn, thread.weight..after)?;
@@ -324,6 +356,10 @@ impl Streams {
                 self.changed.insert(Piece::Target(id.clone()));
             }
         }
+        debug_assert!(
+            self.target_epoch < self.epoch,
+            "the epoch of the targets rises"
+        );
         self.target_epoch = self.epoch;
         self.changed.insert(Piece::TargetEpoch);
         self.reroute();
@@ -334,6 +370,11 @@ impl Streams {
 
     /// The bytes that all tasks, with their standbys and routes, take at most.
     pub(super) fn reservation(&self, settings: &Settings<'_>) -> usize {
+        debug_assert_eq!(
+            self.seen.map(|(_, standbys)| standbys),
+            Some(settings.standbys),
+            "the epoch covers the present number of standbys"
+        );
         let parts = self.topology.subtopologies.values();
         let bytes = parts.zip(self.layout.tasks.values()).map(|(part, tasks)| {
             let routes: usize = part.inputs().map(|name| ENTRY_BYTES + name.len()).sum();
@@ -363,14 +404,24 @@ impl Streams {
 
     fn reconcile(&mut self, id: &str, owned: Option<&Tasks>) {
         let epoch = self.target_epoch;
+        debug_assert!(epoch.get() > 0, "only a joining member has epoch 0");
         let thread = self.members.get_mut(id);
         let Some(thread) = thread.filter(|thread| !thread.standing.has_reached(epoch)) else {
             return;
         };
+        debug_assert_eq!(
+            thread.standing.presence,
+            Presence::Here,
+            "an absent member gets no tasks"
+        );
         let (seat, before) = (thread.seat(), thread.standing.clone());
         let standing = &mut thread.standing;
         let is_free = |replica: &_| self.holders.is_free(&seat, replica);
         standing.approach((epoch, &thread.target), owned, is_free);
+        debug_assert!(
+            standing.epoch >= before.epoch,
+            "a member's epoch does not fall"
+        );
         if *standing == before {
             return;
         }
@@ -392,6 +443,7 @@ impl Streams {
 
     /// Restarts a member's session, and starts its rebalance timeout unless that is running.
     pub(super) fn set_timers(&mut self, turn: &mut Turn<'_>, id: &str) {
+        debug_assert!(self.members.contains_key(id), "only a member has a session");
         let Some(thread) = self.members.get_mut(id) else {
             return;
         };

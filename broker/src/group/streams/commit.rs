@@ -37,6 +37,7 @@ impl Streams {
         if epoch == standing.epoch {
             return;
         }
+        debug_assert!(epoch < standing.epoch, "a future epoch was refused");
         plan.refuse(|key, _| {
             let task = self.inputs.get(&key.topic).map(|subtopology| Task {
                 subtopology: subtopology.clone(),

@@ -97,6 +97,10 @@ impl Group {
 
     pub(super) fn become_streams(&mut self, effects: &mut Effects, now: Now, streams: Streams) {
         debug_assert_eq!(
+            streams.name, self.name,
+            "the members' timers name this group"
+        );
+        debug_assert_eq!(
             self.member_count(),
             0,
             "only an empty group changes its protocol"
@@ -121,6 +125,10 @@ impl Group {
         for id in ids {
             streams.remove(effects, &id);
         }
+        debug_assert!(
+            streams.statics.is_empty(),
+            "instance ids leave with their members"
+        );
         let pieces = streams.changed.into_iter().chain(Piece::OF_GROUP);
         let parts = pieces.map(Part::Streams).chain([Part::Classic]);
         self.readers.remember(parts);

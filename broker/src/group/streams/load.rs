@@ -60,6 +60,7 @@ impl Loaded {
         effects: &mut Effects,
         (now, topics): (Now, &dyn Topics),
     ) {
+        debug_assert!(!self.is_nothing(), "a deleted group is not restored");
         group.has_records = true;
         let is_free = group.phase == Phase::Empty && group.protocol_type.is_empty();
         if is_free && let Some(mut streams) = self.take_group(&group.name, now) {
@@ -131,6 +132,10 @@ impl Loaded {
 impl Streams {
     /// Asks for new targets if a lost batch left a task with two members or none, or a member ahead of its group.
     fn check_targets(&mut self) {
+        debug_assert!(
+            self.seen.is_some(),
+            "targets are checked against a resolved layout"
+        );
         let targets = self.members.values().flat_map(|thread| &thread.target);
         let mut actives: Vec<_> = targets.filter(|(_, role)| *role == Role::Active).collect();
         actives.sort_unstable();
@@ -143,6 +148,12 @@ impl Streams {
             self.epoch = self.epoch.max(newest);
             self.begin_epoch();
         }
+        debug_assert!(
+            self.members
+                .values()
+                .all(|thread| thread.standing.epoch <= self.target_epoch),
+            "no member is ahead of its group"
+        );
     }
 }
 

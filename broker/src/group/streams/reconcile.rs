@@ -40,6 +40,7 @@ impl Holders {
     }
 
     pub(super) fn add(&mut self, seat: &Seat, standing: &Standing) {
+        debug_assert!(seat.number > 0, "a holder has an issued number");
         for (replica, _) in standing.held() {
             let process = Arc::clone(&seat.process);
             self.0.insert((replica.clone(), seat.number), process);
@@ -47,6 +48,13 @@ impl Holders {
     }
 
     pub(super) fn remove(&mut self, seat: &Seat, standing: &Standing) {
+        debug_assert!(
+            standing
+                .held()
+                .all(|(replica, _)| self.0.get(&(replica.clone(), seat.number))
+                    == Some(&seat.process)),
+            "holders mirror the members"
+        );
         for (replica, _) in standing.held() {
             self.0.remove(&(replica.clone(), seat.number));
         }
@@ -101,6 +109,7 @@ impl Standing {
         owned: Option<&Tasks>,
         is_free: impl Fn(&Replica) -> bool,
     ) {
+        debug_assert!(!self.has_reached(epoch), "a stable heartbeat does no work");
         self.revoke(target);
         if let Some(owned) = owned {
             self.release(owned);

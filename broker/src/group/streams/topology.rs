@@ -61,6 +61,10 @@ impl Layout {
             ..Self::default()
         };
         layout.obstacle = layout.fill(topology, &existing.collect()).err();
+        debug_assert!(
+            layout.obstacle.is_none() || layout.tasks.is_empty(),
+            "there are no tasks while there is an obstacle"
+        );
         layout
     }
 
@@ -79,6 +83,10 @@ impl Layout {
             }
         }
         let tasks = count_tasks(topology, &mut counts)?;
+        debug_assert!(
+            tasks.keys().eq(topology.subtopologies.keys()),
+            "task counts line up with the subtopologies"
+        );
         let missing = missing_topics(topology, &counts, existing)?;
         let named = counts.iter().map(|(name, count)| ((*name).into(), *count));
         self.partitions = named.collect();

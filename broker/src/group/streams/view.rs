@@ -34,6 +34,11 @@ impl Streams {
         beat: StreamsBeat,
         delay: Option<&str>,
     ) -> Option<StreamsBeaten> {
+        debug_assert_eq!(
+            delay.is_none(),
+            self.target_epoch == self.epoch,
+            "a delayed assignment has a reason"
+        );
         let thread = self.members.get_mut(&beat.member)?;
         let is_informed = std::mem::replace(&mut thread.is_informed, true);
         let knows_routes = is_informed && beat.routes_epoch == self.routes_epoch;
@@ -98,6 +103,14 @@ impl Streams {
     /// A task that is moving is listed at its next host. Clients count the listed partitions to hash a key, so a gap would
     /// send queries to wrong hosts (KAFKA-20887).
     fn routes(&mut self) -> Arc<Routes> {
+        debug_assert_eq!(
+            self.target_epoch, self.epoch,
+            "routes need a host for every task"
+        );
+        debug_assert_ne!(
+            self.routes_epoch, NO_ROUTES,
+            "routes never have the reserved epoch"
+        );
         if let Some(routes) = &self.routes {
             return Arc::clone(routes);
         }

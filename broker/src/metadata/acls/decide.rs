@@ -91,6 +91,14 @@ impl AclTable {
         let given = names.iter().flat_map(|name| held(&self.memberships, name));
         let given = given.filter(|acl| is_from(acl, address));
         let given: Vec<String> = given.map(|acl| acl.name.clone()).collect();
+        debug_assert!(
+            given.iter().all(|name| name.starts_with(ROLE)),
+            "a membership never gives the rights of another user"
+        );
+        debug_assert!(
+            given.len() <= 2 * ROLES_PER_USER_MAX,
+            "roles come from the user and the wildcard only"
+        );
         names.extend(given);
         let own = principal.roles.iter().take(ROLES_PER_USER_MAX);
         let mut scope: Vec<String> = own.map(|role| format!("{ROLE}{role}")).collect();
@@ -115,6 +123,10 @@ impl AclTable {
                 .any(|role| role == ADMIN)
                 .then_some(Decision::Role(ADMIN))
         };
+        debug_assert!(
+            scope.is_empty() || principal.proof == Proof::AccessToken,
+            "only an access token has a scope"
+        );
         let allows_if_none = policy.allows_if_none;
         Subject {
             names,
@@ -164,6 +176,11 @@ impl AclTable {
         let holders = self.covering(resource.kind(), resource.name());
         let mut allow = None;
         for acl in holders.flat_map(|holders| applying(holders, names, address, operation)) {
+            debug_assert_eq!(acl.kind, resource.kind(), "an entry is indexed by its kind");
+            debug_assert!(
+                acl.covers(resource.name()),
+                "the index finds only entries that cover the name"
+            );
             if acl.permission == Permission::Deny {
                 return Some(Decision::Entry(acl));
             }
@@ -215,6 +232,7 @@ impl Subject {
         search: impl Fn(&'a [String]) -> Option<Decision<'a>>,
         is_open: impl Fn() -> bool,
     ) -> Decision<'a> {
+        debug_assert!(self.scope.len() <= ROLES_PER_USER_MAX, "a scope is bounded");
         let decision = self.standing.or_else(|| search(&self.names));
         let decision = decision.unwrap_or_else(|| if is_open() { UNNAMED } else { NO_ENTRY });
         let is_limited = decision.is_allowed() && !self.scope.is_empty();

@@ -69,13 +69,30 @@ pub(super) fn take_head(from: &mut Reader<'_>) -> Result<String, DecodeError> {
 
 /// Writes the records of a snapshot and returns their number.
 pub(super) fn put_records(out: &mut Writer, image: &Image) -> u64 {
+    debug_assert_eq!(
+        image.acls.iter().count(),
+        image.acls.count(),
+        "the count of records is that of the entries written"
+    );
     for acl in image.acls.iter() {
+        debug_assert!(
+            super::super::acls::check(acl).is_ok(),
+            "the decoder accepts the entry"
+        );
         out.record(ACL, |out| put_acl(out, acl));
     }
     for (topic, owner) in &image.owners.topics {
+        debug_assert!(
+            image.topic(*topic).is_some(),
+            "the decoder refuses a creator without a topic"
+        );
         out.record(OWNER, |out| put_topic_id(out.text(owner), topic));
     }
     for (broker, head) in &image.audit_heads {
+        debug_assert!(
+            image.broker(*broker).is_some(),
+            "the decoder refuses a head without its broker"
+        );
         out.record(AUDIT_HEAD, |out| {
             out.u32(broker.get()).text(head);
         });

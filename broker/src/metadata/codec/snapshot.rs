@@ -79,6 +79,23 @@ const TOMBSTONES_PER_RECORD: usize = 1_000;
 /// Encodes an image.
 #[must_use]
 pub fn encode_image(image: &Image) -> Bytes {
+    debug_assert!(
+        i64::try_from(image.producer_id_next).is_ok(),
+        "the decoder accepts the next producer id"
+    );
+    debug_assert_eq!(
+        image
+            .topics()
+            .map(|topic| topic.partitions.len() as u64)
+            .sum::<u64>(),
+        image.partitions,
+        "the decoder arrives at the same count of partitions"
+    );
+    debug_assert_eq!(
+        image.tombstones.size(),
+        image.tombstone_order.size(),
+        "every tombstone is written once"
+    );
     let mut out = Writer::new();
     let mut records = 1_u64;
     out.record(HEADER, |out| {
@@ -90,6 +107,7 @@ pub fn encode_image(image: &Image) -> Bytes {
         records += 1;
     }
     for (broker, configs) in &image.broker_configs {
+        debug_assert!(!configs.is_empty(), "the decoder refuses empty configs");
         out.record(BROKER_CONFIG, |out| {
             out.flag(broker.is_some());
             out.u32(broker.map_or(0, BrokerId::get));
@@ -99,6 +117,7 @@ pub fn encode_image(image: &Image) -> Bytes {
     }
     for (kind, all) in [(0, &image.group_configs), (1, &image.client_metrics)] {
         for (name, configs) in all {
+            debug_assert!(!configs.is_empty(), "a name leaves with its last config");
             out.record(NAMED_CONFIG, |out| {
                 out.u8(kind);
                 out.text(name);
@@ -118,6 +137,7 @@ pub fn encode_image(image: &Image) -> Bytes {
     }
     records += access::put_records(&mut out, image);
     for setting in image.quotas.settings() {
+        debug_assert!(!setting.values.is_empty(), "a stored entity has a quota");
         out.record(QUOTAS, |out| quotas::put_setting(out, &setting));
         records += 1;
     }
@@ -138,10 +158,18 @@ fn put_logins(out: &mut Writer, image: &Image) -> u64 {
         records += 1;
     }
     for (name, user) in &image.users {
+        debug_assert!(
+            user.verifiers().next().is_some(),
+            "the decoder refuses a user without a credential"
+        );
         out.record(USER, |out| put_user(out, name, user));
         records += 1;
     }
     for token in image.tokens() {
+        debug_assert!(
+            image.user(&token.view.user).is_some(),
+            "the decoder refuses a token without its user"
+        );
         out.record(TOKEN, |out| put_token(out, token));
         records += 1;
     }
@@ -200,6 +228,7 @@ pub fn decode_image(bytes: &[u8]) -> Result<Image, DecodeError> {
 }
 
 fn take_header(from: &mut Reader<'_>, image: &mut Image) -> Result<(), DecodeError> {
+    debug_assert!(image.by_id.is_empty(), "the header is the first record");
     image.index = MetaIndex::new(from.u64()?);
     image.producer_id_next = from.u64()?;
     if image.producer_id_next > i64::MAX.cast_unsigned() {
@@ -271,6 +300,10 @@ fn take_named_config(from: &mut Reader<'_>, image: &mut Image) -> Result<(), Dec
 }
 
 fn put_topic(out: &mut Writer, topic: &TopicState) {
+    debug_assert!(
+        names::check(&topic.name).is_ok(),
+        "the decoder accepts the name"
+    );
     put_topic_id(out, &topic.id);
     out.text(&topic.name);
     out.flag(topic.is_internal);
@@ -280,6 +313,10 @@ fn put_topic(out: &mut Writer, topic: &TopicState) {
         put_brokers(out, &state.isr);
         out.flag(state.leader.is_some());
         out.u32(state.leader.map_or(0, BrokerId::get));
+        debug_assert!(
+            i32::try_from(state.leader_epoch.get()).is_ok(),
+            "the decoder accepts the epoch"
+        );
         out.u32(state.leader_epoch.get());
     });
 }

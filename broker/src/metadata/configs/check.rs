@@ -57,6 +57,7 @@ impl Check {
     /// From `least` to the maximum of a Java `int`.
     #[must_use]
     pub const fn int_from(least: i64) -> Self {
+        debug_assert!(least <= i32::MAX as i64, "the range has a value");
         Self::Range(least, i32::MAX as i64)
     }
 
@@ -69,6 +70,7 @@ impl Check {
     /// The same rule for a key whose unit is `factor` times larger.
     #[must_use]
     pub const fn scaled(self, factor: i64) -> Self {
+        debug_assert!(factor > 0, "a unit is a positive multiple of another");
         match self {
             Self::Range(least, most) if factor > 1 => {
                 Self::Range(least.signum() * (least != 0) as i64, most / factor)

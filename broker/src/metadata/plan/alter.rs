@@ -166,6 +166,10 @@ fn plan_named(
     (defs, unknown): (&[KeyDef], UnknownKey),
     wanted: &ConfigChange,
 ) -> Result<ConfigChange, MetadataError> {
+    debug_assert!(
+        defs.iter().all(|def| def.mutability == Mutability::Dynamic),
+        "groups and subscriptions have no read-only keys"
+    );
     if name.is_empty() || name.len() > NAME_BYTES_MAX {
         let what = format!("the name of what is configured must have 1 to {NAME_BYTES_MAX} bytes");
         return Err(MetadataError::InvalidRequest(what));
@@ -193,6 +197,11 @@ fn resolve_static_list(
     inherited: &str,
     (op, value): (&mut ConfigOp, &mut Option<String>),
 ) -> Result<(), MetadataError> {
+    debug_assert!(
+        matches!(*op, ConfigOp::Append | ConfigOp::Subtract),
+        "only a change of a list depends on the inherited value"
+    );
+    debug_assert!(value.is_some(), "the operation was checked");
     let one = ConfigChange {
         resource: ConfigResource::Broker(None),
         is_replacement: false,
@@ -201,6 +210,7 @@ fn resolve_static_list(
     let mut after = change::changed(&ConfigMap::new(), &one, |_| inherited.to_owned())?;
     *op = ConfigOp::Set;
     *value = after.remove(key);
+    debug_assert!(value.is_some(), "an emptied list is set, not deleted");
     Ok(())
 }
 
@@ -251,6 +261,10 @@ fn plan_broker(
 }
 
 fn is_unchanged_read_only(lookup: Lookup<'_>, key: &str, wanted: &ConfigChange) -> bool {
+    debug_assert!(
+        wanted.is_replacement,
+        "only a replacement may repeat read-only keys"
+    );
     let Some(def) = broker_key(key) else {
         return false;
     };
@@ -269,6 +283,11 @@ fn is_unchanged_read_only(lookup: Lookup<'_>, key: &str, wanted: &ConfigChange) 
 }
 
 fn check_op(def: &KeyDef, op: ConfigOp, value: Option<&str>) -> Result<(), MetadataError> {
+    debug_assert_ne!(
+        op,
+        ConfigOp::Delete,
+        "a deletion needs no value, so callers skip it"
+    );
     let Some(value) = value else {
         let what = format!("no value for {}", def.name);
         return Err(MetadataError::InvalidRequest(what));

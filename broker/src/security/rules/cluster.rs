@@ -98,6 +98,10 @@ fn require_current_password(judge: &mut Judge<'_>) -> Result<(), Denied> {
 
 /// `login::tokens` refuses by the same rule, with errors that hide other users' tokens.
 fn audit_tokens(judge: &mut Judge<'_>, asker: &Asker, request: &TokenRequest) {
+    debug_assert!(
+        Arc::ptr_eq(&asker.principal, &judge.identity.principal),
+        "the guard names the asker, not the client"
+    );
     let (user, change) = match request {
         TokenRequest::List => return,
         TokenRequest::Create(new) => (new.user.as_deref(), None),

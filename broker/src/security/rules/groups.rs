@@ -105,6 +105,10 @@ fn commit(judge: &mut Judge<'_>, commit: &mut Commit) -> Ruling {
     if commit.offsets.is_empty() {
         let mut each = Vec::new();
         refused.restore(&mut each);
+        debug_assert!(
+            each.iter().all(|(.., result)| result.is_err()),
+            "the guard never confirms a commit"
+        );
         return Err(Refusal::reply(GroupReply::OffsetsCommitted(each)));
     }
     Ok(Review::filter(|_, reply| {

@@ -78,6 +78,11 @@ pub(super) fn config(judge: &mut Judge<'_>, command: &mut ConfigCommand) -> Ruli
                     .err()?;
                 Some(Err(denied.into()))
             });
+            debug_assert_eq!(
+                judge.changes.len(),
+                changes.len(),
+                "each remaining change has its audit entry"
+            );
             if *validate_only {
                 judge.changes.clear();
             }
@@ -113,6 +118,7 @@ fn describe(judge: &mut Judge<'_>, keys: &mut Vec<TopicKey>, auto_create: &mut b
         Ok(())
     };
     let refused = Sifted::of(keys, |key| Some((key.clone(), Err(check(key).err()?))));
+    debug_assert!(wanted.len() <= keys.len(), "a refused topic is not created");
     Review::filter(move |judge, reply| {
         // Clients ask for missing topics again and again. Only the topics that were created are
         // audited.
@@ -151,6 +157,11 @@ fn create(judge: &mut Judge<'_>, topics: &mut Vec<NewTopic>) -> Review {
             }
         }
     });
+    debug_assert_eq!(
+        judge.changes.len(),
+        topics.len(),
+        "each remaining creation has its audit entry"
+    );
     Review::filter(|judge, reply| {
         if let Reply::Topic(TopicReply::Created(each)) = reply {
             let hidden = each
@@ -184,6 +195,11 @@ fn delete(judge: &mut Judge<'_>, keys: &mut Vec<TopicKey>) -> Review {
     let refused = Sifted::of(keys, |key| {
         Some(DeletedTopic::refused(key.clone(), check(key).err()?))
     });
+    debug_assert_eq!(
+        judge.changes.len(),
+        keys.len(),
+        "each remaining deletion has its audit entry"
+    );
     Review::filter(|_, reply| {
         if let Reply::Topic(TopicReply::Deleted(each)) = reply {
             refused.restore(each);
@@ -198,6 +214,11 @@ fn grow(judge: &mut Judge<'_>, topics: &mut Vec<(String, u32, Vec<Vec<BrokerId>>
             .err()?;
         Some((name.clone(), Err(denied.into())))
     });
+    debug_assert_eq!(
+        judge.changes.len(),
+        topics.len(),
+        "each topic that may grow has its audit entry"
+    );
     Review::filter(|_, reply| {
         if let Reply::Topic(TopicReply::PartitionsCreated(each)) = reply {
             refused.restore(each);
