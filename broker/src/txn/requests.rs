@@ -371,12 +371,22 @@ impl Transactions {
         if transaction.stored.outcome().is_some() {
             return self.wait(place, Request::Verify(join), None);
         }
-        let is_in = transaction.stored.phase == Phase::Ongoing
-            && transaction.stored.partitions.contains(&join.partition);
-        match is_in {
-            true => Some(TransactionReply::Done(Ok(()))),
-            false => refused(TransactionError::NotMember),
+        let is_in = |stored: &Stored| {
+            stored.phase == Phase::Ongoing && stored.partitions.contains(&join.partition)
+        };
+        if !is_in(&transaction.stored) {
+            return refused(TransactionError::NotMember);
         }
+        if transaction.fallbacks().all(is_in) {
+            return Some(TransactionReply::Done(Ok(())));
+        }
+        // A crash could still make the coordinator forget this partition, which then would never get its marker.
+        let add = Add {
+            id: join.membership.id,
+            producer: join.producer,
+            partitions: vec![join.partition],
+        };
+        self.add(place, add, join.membership.enrolment)
     }
 
     /// Parks a request until all markers of the last transaction are written.

@@ -254,6 +254,11 @@ impl Transaction {
         self.writes.is_empty()
     }
 
+    /// The earlier states that a crash or a refused write could bring back.
+    pub(super) fn fallbacks(&self) -> impl Iterator<Item = &Stored> {
+        self.writes.iter().map(|(_, before)| before)
+    }
+
     /// Whether it is unused.
     pub(super) fn is_idle(&self) -> bool {
         let is_over = match self.stored.phase {

@@ -210,6 +210,21 @@ fn a_refused_earlier_write_completes_no_transaction_before_its_markers() {
 }
 
 #[test]
+fn a_partition_is_verified_only_once_its_membership_is_durable() {
+    let mut bench = Bench::new();
+    let me = identity(100, 0);
+    bench.ask(begin(None));
+    bench.ask(add(me, &[part("orders", 0)]));
+    bench.disk = Disk::Stalls;
+    bench.send(add(me, &[part("bills", 0)]));
+    assert_eq!(bench.ask(join(Explicit, me, part("orders", 0))), DONE);
+    let verified = bench.send(join(Explicit, me, part("bills", 0)));
+    assert_eq!(bench.answer(verified), None);
+    bench.release();
+    assert_eq!(bench.answer(verified), Some(DONE));
+}
+
+#[test]
 fn thousands_of_partitions_join_with_a_few_records() {
     let mut bench = Bench::new();
     let me = identity(100, 0);
