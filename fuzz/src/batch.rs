@@ -1,7 +1,7 @@
 //! Record batches from a client or from a file.
 //!
 //! Owns: the promises of `model::batch` about arbitrary bytes.
-//! Never: depends on more than `model`, so that its own tests can include this file.
+//! Never: reads a file or a clock.
 //! Invariants: no panic; a view never reaches beyond the bytes; stamping keeps a valid batch valid.
 //! Source: docs/design/testing.md#fuzzing, docs/design/kafka.md#validation.
 

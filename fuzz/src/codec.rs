@@ -1,7 +1,7 @@
 //! The four decompressors.
 //!
 //! Owns: the promises of `model::batch::codec` about arbitrary bytes.
-//! Never: depends on more than `model`, so that its own tests can include this file.
+//! Never: reads a file or a clock.
 //! Invariants: no panic; output and its memory stay within the limit; compression round-trips.
 //! Source: docs/design/runtime.md#limits, docs/design/testing.md#fuzzing.
 
