@@ -105,19 +105,7 @@ fn feed_tails(scan: &mut LogScan, replay: &LogReplay) {
         note_epoch(&mut scan.epochs, &item.read);
         scan.producers.feed(&item.read);
     }
-    let log = scan.id;
-    let fresh = scan
-        .epochs
-        .iter()
-        .filter(|entry| Some(entry.epoch) > newest);
-    let records: Vec<Record> = fresh
-        .map(|entry| Record::EpochStart {
-            log,
-            epoch: entry.epoch,
-            start: entry.start,
-        })
-        .collect();
-    scan.records.extend(records);
+    scan.note_new_epochs(newest);
 }
 
 type Producers = (crate::log::producers::ProducerTable, Option<Offset>);

@@ -436,7 +436,7 @@ impl LogScan {
     }
 
     /// Records the epochs that appear only in batches, because the next start does not read these segments.
-    fn note_new_epochs(&mut self, newest_before: Option<LeaderEpoch>) {
+    pub(super) fn note_new_epochs(&mut self, newest_before: Option<LeaderEpoch>) {
         assert!(
             self.epochs.newest() >= newest_before,
             "a scan never forgets the newest epoch"
