@@ -183,8 +183,8 @@ impl Shard {
             "only visible records are deleted"
         );
         debug_assert!(
-            partition.is_delete_policy,
-            "records are deleted only under the delete policy"
+            partition.is_delete_policy || deleter == lookup::Deleter::Mirror,
+            "clients delete records only under the delete policy"
         );
         partition.waiters.park_deletion(origin, before);
         if before > bounds.log_start {
