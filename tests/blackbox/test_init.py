@@ -219,7 +219,8 @@ def test_a_given_admin_password_counts_at_every_start_and_is_audited(tmp_path):
             given.write_text(password)
             broker.start().admin("user", "list")
             assert "login.admin-password-file" in str(broker.audited("--action", "RESET_ADMIN"))
-        assert broker.log().count("the password was set from") == 2
         for old in (generated, "first"):
             given.write_text(old)
             assert broker.run("user", "list").returncode == 4
+        broker.stop()
+        assert broker.log().count("the password was set from") == 2

@@ -58,7 +58,7 @@ def test_a_disk_that_does_not_come_back_is_fenced_its_clients_are_told_and_nothi
         assert is_closed(connection), "the connection ends while the disk still stalls"
         connection.close()
     wait_until("connections are refused", lambda: is_refused(bench.broker.address), 10)
-    assert "has not come back" in bench.broker.log()
+    wait_until("the reason is logged", lambda: "has not come back" in bench.broker.log())
     assert "the disk stalls" in bench.broker.log()
     producer.flush(10)
     bench.recorder.say("heal")
@@ -81,7 +81,7 @@ def test_a_metadata_log_that_does_not_come_back_is_fenced_as_well(bench):
     # Nobody waits for the answer.
     asked = admin.create_topics([NewTopic(topic.name, num_partitions=2, replication_factor=1)], request_timeout=5)
     wait_until("connections are refused", lambda: is_refused(bench.broker.address), 30)
-    assert "a write of the metadata log has not come back" in bench.broker.log()
+    wait_until("the reason is logged", lambda: "a write of the metadata log has not come back" in bench.broker.log())
     del asked, admin
     bench.recorder.say("heal")
     wait_until("the broker ends", bench.has_ended, 60)

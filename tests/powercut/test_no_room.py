@@ -262,7 +262,7 @@ def test_a_metadata_log_without_room_refuses_changes_and_nothing_else(need):
         writer.go_on(50)
         bench.verify()
         assert not bench.has_ended(), bench.broker.log()
-        assert "no room for the metadata log" in bench.broker.log()
+        wait_until("the reason is logged", lambda: "no room for the metadata log" in bench.broker.log())
         bench.disk.say("heal")
         wait_until("topics can be created again", lambda: try_to_create(bench, "late", 4) in (0, EXISTS))
         assert topics_of(bench)["late"] == 2
