@@ -8,7 +8,9 @@ export function Json({ text, isTall = false }: { text: string; isTall?: boolean 
   const parts: ReactNode[] = []
   const tokens = text.match(token) ?? []
   let depth = 0
-  const line = () => isTall && parts.push(`\n${'  '.repeat(depth)}`)
+  // Keys and signs between two values share one element: the number of elements decides how long a large value takes.
+  let quiet = ''
+  const line = () => { if (isTall) quiet += `\n${'  '.repeat(depth)}` }
   tokens.forEach((part, at) => {
     const isKey = part.startsWith('"') && tokens[at + 1] === ':'
     const isSign = part.length === 1 && '{}[],:'.includes(part)
@@ -17,11 +19,15 @@ export function Json({ text, isTall = false }: { text: string; isTall?: boolean 
       depth -= 1
       if (!isEmpty) line()
     }
-    parts.push(isKey || isSign ? <u key={at}>{part}{part === ':' && isTall ? ' ' : ''}</u> : part)
+    if (isKey || isSign) quiet += part === ':' && isTall ? ': ' : part
+    else {
+      parts.push(<u key={at}>{quiet}</u>, part)
+      quiet = ''
+    }
     if (part === '{' || part === '[') {
       depth += 1
       if (!['}', ']'].includes(tokens[at + 1] ?? '')) line()
     } else if (part === ',') line()
   })
-  return <>{parts}</>
+  return <>{parts}<u>{quiet}</u></>
 }
