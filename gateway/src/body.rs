@@ -5,14 +5,14 @@
 //! Invariants: a reservation is released when its request is answered or abandoned.
 //! Source: docs/design/gateway.md#http, ARCHITECTURE.md#invariants (A9).
 
-use std::io::Read;
+use std::io::Write;
 use std::pin::Pin;
 use std::rc::Rc;
 
 use api::Problem;
 use api::problem::{BAD_BODY, BODY_TOO_LARGE, BUSY};
 use bytes::{Bytes, BytesMut};
-use flate2::bufread::MultiGzDecoder;
+use flate2::write::MultiGzDecoder;
 use futures_util::FutureExt;
 use hyper::body::{Body, Frame, Incoming};
 use model::limits::http::{BODIES_BYTES_MAX, BODY_BYTES_MAX, BODY_TIME_MAX, LINE_BYTES_MAX};
@@ -27,8 +27,12 @@ use crate::desk::Desk;
 const TOGETHER_BYTES: usize = 960 << 10;
 /// Every integer up to this value is exact in an `f64`.
 const EXACT: f64 = 9_007_199_254_740_992.0;
-/// Bytes that are decompressed before other requests get a turn.
-const INFLATE_STEP_BYTES: usize = 256 << 10;
+/// Compressed bytes that are read before other requests get a turn. Output is no measure of work: empty members have none.
+const INFLATE_STEP_BYTES: usize = 512;
+/// Deflate makes at most 1,032 bytes of one, and the decoder holds back up to 64 KiB.
+const INFLATED_STEP_BYTES: usize = INFLATE_STEP_BYTES * 1_032 + (64 << 10);
+/// Blank lines that are skipped before other requests get a turn.
+const BLANK_LINES_STEP: usize = 16_384;
 
 /// The `Content-Encoding` of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,31 +86,32 @@ pub(crate) async fn read(
     })?;
     let body = match encoding {
         Encoding::Identity => body,
-        Encoding::Gzip => inflate(&body, &mut room).await?,
+        Encoding::Gzip => inflate(&body, |bytes| room.grow_to(bytes)).await?,
     };
+    room.shrink_to(body.len());
     Ok((body, Some(room)))
 }
 
 /// Decompresses within the bounds of an uncompressed body.
-async fn inflate(compressed: &[u8], room: &mut Room) -> Result<Bytes, Problem> {
-    let mut decoder = MultiGzDecoder::new(compressed);
-    let mut whole = Vec::new();
-    loop {
-        room.grow_to(compressed.len() + whole.len() + INFLATE_STEP_BYTES)?;
-        let step = decoder
-            .by_ref()
-            .take(INFLATE_STEP_BYTES as u64)
-            .read_to_end(&mut whole);
-        let step = step.map_err(|error| Problem::new(BAD_BODY, format!("gzip: {error}")))?;
-        if whole.len() > BODY_BYTES_MAX {
-            return Err(too_large(whole.len()));
-        }
-        if step < INFLATE_STEP_BYTES {
-            room.shrink_to(whole.len());
-            return Ok(whole.into());
-        }
+async fn inflate(
+    compressed: &[u8],
+    mut reserve: impl FnMut(usize) -> Result<(), Problem>,
+) -> Result<Bytes, Problem> {
+    let damaged = |error| Problem::new(BAD_BODY, format!("gzip: {error}"));
+    let check_size = |bytes| match bytes > BODY_BYTES_MAX {
+        true => Err(too_large(bytes)),
+        false => Ok(()),
+    };
+    let mut decoder = MultiGzDecoder::new(Vec::new());
+    for step in compressed.chunks(INFLATE_STEP_BYTES) {
+        reserve(compressed.len() + decoder.get_ref().len() + INFLATED_STEP_BYTES)?;
+        decoder.write_all(step).map_err(damaged)?;
+        check_size(decoder.get_ref().len())?;
         tokio::task::yield_now().await;
     }
+    let whole = decoder.finish().map_err(damaged)?;
+    check_size(whole.len())?;
+    Ok(whole.into())
 }
 
 fn too_large(bytes: usize) -> Problem {
@@ -173,6 +178,7 @@ impl Lines {
     /// One is too long, or the body broke off.
     pub(crate) async fn next(&mut self, max: usize) -> Result<Vec<Bytes>, Problem> {
         let mut taken = Vec::new();
+        let mut blank = 0_usize;
         loop {
             let mut lines = std::mem::take(&mut taken);
             let mut bytes: usize = lines.iter().map(Bytes::len).sum();
@@ -186,6 +192,11 @@ impl Lines {
                 if !line.trim_ascii().is_empty() {
                     bytes += line.len();
                     lines.push(line);
+                    continue;
+                }
+                blank += 1;
+                if blank.is_multiple_of(BLANK_LINES_STEP) {
+                    tokio::task::yield_now().await;
                 }
             }
             if lines.is_empty() && self.is_over {
@@ -330,3 +341,6 @@ impl Drop for Room {
         self.desk.bodies.set(self.desk.bodies.get() - self.bytes);
     }
 }
+
+#[cfg(test)]
+mod tests;

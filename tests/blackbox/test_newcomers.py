@@ -20,7 +20,8 @@ def test_the_habits_of_other_tools_work(broker):
     assert "-o start" in broker.cli("consume", "oil", "-e").stderr
     assert broker.cli("topic", "create", "gas", "--replication-factor", "1").returncode == 0
     assert broker.cli("topic", "alter", "gas", "--config", "retention.ms=1000").returncode == 0
-    for text, found in (("value.symbol==ACME", 1), ("value.symbol=ACME AND value.qty > 1", 1), ("value.qty > 100", 0), ("and", 0)):
+    for text, found in (("value.symbol==ACME", 1), ("value.symbol=ACME AND value.qty > 1", 1), ("value.qty > 100", 0), ("and", 0),
+                        ("ACME and qty", 0), ("ACME and value.qty > 1", 1)):
         assert run("search", "oil", text, "--http", broker.http).stderr.startswith(f"{found} found"), text
     assert "an HTTP response" in run("topic", "list", "-b", broker.http).stderr
 

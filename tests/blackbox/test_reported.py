@@ -43,6 +43,7 @@ BODIES = {
     "bom-lines": (codecs.BOM_UTF8 + LINES, NDJSON),
     "gzip": (gzip.compress(LIST), JSON | GZIP),
     "gzip-lines": (gzip.compress(LINES[:9]) + gzip.compress(LINES[9:]), NDJSON | GZIP),
+    "gzip-sparse": (gzip.compress(b"") * 999 + gzip.compress(LINES.replace(b"\r", b"\n" * 20_000)), NDJSON | GZIP),
     "gzip-plain": (gzip.compress(b"a b"), GZIP),
 }
 
@@ -64,6 +65,10 @@ def test_a_body_that_cannot_be_decompressed_stores_nothing(port):
     path = "/v1/topics/refused/records"
     assert port.problem("POST", path, b"", {"Content-Encoding": "br"}) == "RMQ-1007"
     assert port.problem("POST", path, gzip.compress(LIST)[:-3], GZIP) == "RMQ-1007"
+    whole = gzip.compress(LIST)
+    for body in (LIST, whole[:5], whole[:20], whole + whole[:5], whole + LIST, whole[:-8] + bytes(8)):
+        assert port.problem("POST", path, body, GZIP) == "RMQ-1007", body
+    assert port.problem("POST", path, gzip.compress(bytes((16 << 20) + 1)), GZIP) == "RMQ-1004"
     assert port.problem("POST", path, gzip.compress(bytes(17 << 20)), GZIP) == "RMQ-1004"
     assert port.problem("GET", "/v1/topics/refused") == "RMQ-2003"
 

@@ -82,9 +82,15 @@ impl Filter {
                     rest
                 }
                 [word, rest @ ..] => {
+                    // Between two plain words, "and" is text like them.
+                    let is_named = |one: &Condition| !matches!(one.test, Test::Anywhere(_));
                     let is_joint = word.eq_ignore_ascii_case("and")
-                        && !conditions.is_empty()
-                        && !rest.is_empty();
+                        && conditions
+                            .last()
+                            .zip(rest.first())
+                            .is_some_and(|(before, next)| {
+                                is_named(before) || is_field(next) || is_named(&condition(next))
+                            });
                     conditions.extend((!is_joint).then(|| condition(word)));
                     rest
                 }
