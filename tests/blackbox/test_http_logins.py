@@ -2,6 +2,7 @@
 
 import contextlib
 import gzip
+import http.client
 import json
 import os
 import queue
@@ -43,8 +44,26 @@ def channel(client):
     return grpc.secure_channel(client.address, grpc.ssl_channel_credentials(authority))
 
 
+class TicketsFirst:
+    """A TLS context whose sockets have read their session tickets.
+
+    The WebSocket client reads and writes in two threads. OpenSSL can lose a write while the other thread handles a ticket.
+    """
+
+    def __init__(self, context):
+        self.context = context
+
+    def wrap_socket(self, raw, **options):
+        wrapped = self.context.wrap_socket(raw, **options)
+        wrapped.sendall(b"GET /health/live HTTP/1.1\r\nhost: localhost\r\n\r\n")
+        with http.client.HTTPResponse(wrapped) as response:
+            response.begin()
+            assert response.read() == b"ok\n"
+        return wrapped
+
+
 def websocket(client, **headers):
-    return connect(f"wss://{client.address}/v1/socket", ssl=client.tls, additional_headers=client.headers | headers)
+    return connect(f"wss://{client.address}/v1/socket", ssl=TicketsFirst(client.tls), additional_headers=client.headers | headers)
 
 
 def dial(client, source="127.0.0.1"):
