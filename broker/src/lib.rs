@@ -16,6 +16,7 @@ pub mod group;
 pub mod login;
 pub mod metadata;
 pub mod partition;
+pub mod peer;
 pub mod ports;
 pub mod quota;
 pub mod router;

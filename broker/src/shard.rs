@@ -47,6 +47,7 @@ use crate::group::{GroupConfig, Groups};
 use crate::login::Logins;
 use crate::metadata::{Image, telemetry};
 use crate::partition::lookup::Deleter;
+use crate::peer::{PeerInput, PeerOutput};
 use crate::ports::{CoreMessage, Proposal};
 use crate::quota::Ledger;
 use crate::security::Guard;
@@ -95,6 +96,8 @@ pub enum Input {
     },
     /// The control core speaks.
     Control(CoreMessage),
+    /// An event of a link to another broker.
+    Peer(PeerInput),
     /// The reply to an [`Output::Ask`].
     Answered {
         /// Its ticket.
@@ -128,6 +131,8 @@ pub enum Output {
     },
     /// Carry out an I/O.
     Io(Io),
+    /// Act on a link to another broker.
+    Peer(PeerOutput),
     /// Hand to the control core.
     Propose(Proposal),
     /// Tell the control core that metadata up to this index is applied here.
@@ -248,6 +253,7 @@ impl Shard {
             Input::Command { origin, command } => self.handle_command(now, origin, command),
             Input::Io { id, outcome } => self.store.handle_io(now, id, outcome)?,
             Input::Control(message) => self.handle_control(now, message),
+            Input::Peer(_) => {}
             Input::Answered { ticket, reply } => self.handle_answered(now, ticket, reply),
             Input::Timeout => self.handle_timeout(now)?,
             Input::RoundEnd => {

@@ -651,6 +651,7 @@ impl<M: Machine> Pump<M> {
                 Output::Propose(proposal) => self.propose(proposal),
                 Output::Applied(index) => self.control.applied(self.router.me(), index),
                 Output::Alarm(alarm) => alarm::report(self.router.me(), &alarm),
+                Output::Peer(_) => {}
                 Output::Stopped => self.machine_stopped(),
             }
         }

@@ -454,7 +454,7 @@ impl World {
                     let key = (3, u64::from(shard.get()), 0);
                     self.schedule_in_order(key, 5_000, Event::Applied(shard, index));
                 }
-                Output::Alarm(_) | Output::Stopped => {}
+                Output::Alarm(_) | Output::Peer(_) | Output::Stopped => {}
             }
         }
         self.arm(shard);

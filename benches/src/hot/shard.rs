@@ -175,7 +175,11 @@ impl Rig {
                     self.feed(Input::Control(CoreMessage::Proposed { id, result }))?;
                 }
                 // Nothing measured here is part of a transaction.
-                Output::Ask { .. } | Output::Applied(_) | Output::Alarm(_) | Output::Stopped => {}
+                Output::Ask { .. }
+                | Output::Applied(_)
+                | Output::Alarm(_)
+                | Output::Peer(_)
+                | Output::Stopped => {}
             }
         }
         Ok(is_busy)

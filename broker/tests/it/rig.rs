@@ -346,6 +346,7 @@ impl Rig {
                 },
                 Output::Applied(index) => self.applied.push(index),
                 Output::Alarm(_) => {}
+                Output::Peer(output) => panic!("a single broker has no peers: {output:?}"),
                 Output::Stopped => self.stops += 1,
             }
         }

@@ -321,6 +321,7 @@ impl shards::Machine for EchoMachine {
             Input::Control(CoreMessage::Proposed { .. } | CoreMessage::Quorum { .. })
             | Input::Answered { .. }
             | Input::Timeout
+            | Input::Peer(_)
             | Input::RoundEnd => {}
         }
         Ok(())
