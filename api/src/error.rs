@@ -10,6 +10,7 @@ use model::offset::{LeaderEpoch, Offset};
 
 use crate::access::Denied;
 use crate::audit::AuditError;
+use crate::metadata::Leader;
 
 /// What the caller should do about an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +46,9 @@ pub enum PartitionError {
     /// This broker does not lead the partition (yet).
     #[error("not the leader of the partition")]
     NotLeader,
+    /// Another broker leads the partition.  spec: KIP-951
+    #[error("broker {} leads the partition", .0.endpoint.id)]
+    LedBy(Box<Leader>),
     /// The request's leader epoch is older.
     #[error("leader epoch {got} is older than {current}")]
     FencedLeaderEpoch {
@@ -77,7 +81,7 @@ impl PartitionError {
     pub fn class(&self) -> Class {
         match self {
             Self::UnknownTopicOrPartition | Self::UnknownTopicId => Class::NotFound,
-            Self::NotLeader | Self::UnknownLeaderEpoch { .. } => Class::Refresh,
+            Self::NotLeader | Self::LedBy(_) | Self::UnknownLeaderEpoch { .. } => Class::Refresh,
             Self::FencedLeaderEpoch { .. } => Class::Fenced,
             Self::Storage(_) => Class::Storage,
             Self::Busy => Class::Retry,
@@ -144,8 +148,17 @@ pub enum AppendError {
     /// Clients may not write to internal topics.
     #[error("clients may not write to an internal topic")]
     InternalTopic,
-    /// The broker stopped before the batch was durable: the next start decides whether it is in the log.
-    #[error("the broker stopped before the batch was durable")]
+    /// Fewer replicas are in sync than `min.insync.replicas`.
+    #[error("fewer replicas are in sync than min.insync.replicas")]
+    NotEnoughReplicas,
+    /// The batch is in the leader's log, and may be committed when replicas return.
+    #[error("the batch was written, but fewer replicas are in sync than min.insync.replicas")]
+    NotEnoughReplicasAfterAppend,
+    /// A newer transaction coordinator has written a marker for this producer.
+    #[error("a newer transaction coordinator has taken over")]
+    CoordinatorFenced,
+    /// The broker stopped, or replicas did not answer in time. The batch may be in the log.
+    #[error("the batch was not confirmed in time; it may have been written")]
     TimedOut,
     /// The user who created the topic has reached `max_stored_bytes`.
     #[error(
@@ -178,6 +191,9 @@ pub enum ReadError {
         /// Next to be assigned.
         log_end: Offset,
     },
+    /// A new leader does not know yet how much of its log is committed.  spec: KIP-207
+    #[error("the new leader does not know the end of the partition yet")]
+    OffsetNotAvailable,
     /// Data at this offset is damaged; see `rapidmq check`.
     #[error("data at offset {offset} is damaged")]
     Damaged {
@@ -248,6 +264,9 @@ pub enum MetadataError {
     /// The metadata quorum did not commit in time; the outcome is unknown.
     #[error("metadata change was not committed in time")]
     TimedOut,
+    /// The metadata quorum has no leader; nothing was changed.
+    #[error("the metadata quorum has no leader: a majority of its voters must be running")]
+    NoQuorum,
     /// A bound of `model::limits` was reached.
     #[error("{0}")]
     LimitReached(String),

@@ -64,6 +64,28 @@ pub struct BrokerEndpoint {
     pub port: u16,
     /// Rack, if configured.
     pub rack: Option<String>,
+    /// The address of each listener. If it is empty, `host` and `port` hold for all of them.
+    pub listeners: Vec<ListenerEndpoint>,
+}
+
+/// The advertised address of one Kafka listener.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListenerEndpoint {
+    /// The listener's name. Listeners of different brokers match by it.
+    pub name: String,
+    /// Advertised host name or address.
+    pub host: String,
+    /// Advertised port.
+    pub port: u16,
+}
+
+/// The present leader of a partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Leader {
+    /// The broker.
+    pub endpoint: BrokerEndpoint,
+    /// Its leader epoch.
+    pub epoch: LeaderEpoch,
 }
 
 /// One partition as Metadata shows it.
@@ -79,6 +101,12 @@ pub struct PartitionView {
     pub replicas: Vec<BrokerId>,
     /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
+    /// Replicas outside the in-sync set that hold every committed record.  spec: KIP-966
+    pub elr: Vec<BrokerId>,
+    /// Replicas on fenced brokers.
+    pub offline: Vec<BrokerId>,
+    /// Replicas that are being added.
+    pub adding: Vec<BrokerId>,
 }
 
 /// One topic as Metadata shows it.

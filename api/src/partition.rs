@@ -155,6 +155,8 @@ pub struct Append {
     pub partition: PartitionId,
     /// When to answer.
     pub acks: Acks,
+    /// How long to wait for other replicas, ms. A sole replica waits for its disk without a limit.
+    pub timeout_ms: u32,
     /// Exactly one record batch v2, owned, so that it can be stamped in place.
     pub batch: BytesMut,
     /// The parsed header, validated by the front end.

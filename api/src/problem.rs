@@ -114,6 +114,10 @@ problems! {
     LIMIT_REACHED = "RMQ-2010" 429 "a limit is reached",
         "the broker limits its use of memory",
         "delete unused resources, or request fewer at a time";
+    /// The metadata quorum has no leader.
+    NO_QUORUM = "RMQ-2011" 503 "the metadata cannot be changed now",
+        "fewer than a majority of the voters are running and connected",
+        "start the missing brokers; `rapidmq cluster status` names them";
     /// No such partition.
     UNKNOWN_PARTITION = "RMQ-3001" 404 "there is no such partition",
         "the topic has fewer, or does not exist",
@@ -146,6 +150,14 @@ problems! {
     MIRRORED = "RMQ-3008" 409 "the topic is a mirror",
         "it copies another cluster, and a record written here would shift its offsets",
         "write to the source, or switch over with `rapidmq mirror promote NAME`; add --force if the mirror was deleted";
+    /// Too few replicas are in sync; nothing was written.
+    TOO_FEW_REPLICAS = "RMQ-3009" 503 "too few replicas are in sync",
+        "the topic takes records only while min.insync.replicas brokers can store them",
+        "start the missing brokers; `rapidmq cluster status` names them";
+    /// The outcome of an append is unknown.
+    UNCONFIRMED = "RMQ-3010" 504 "the records were not confirmed",
+        "a broker failed while they were being stored; they may still appear in the topic",
+        "send them again if a duplicate is acceptable, or read the end of the partition first";
     /// The coordinator is loading its log.
     GROUP_LOADING = "RMQ-4001" 503 "groups are being read",
         "the broker started a moment ago",

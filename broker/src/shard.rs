@@ -13,6 +13,7 @@ mod directory;
 mod fetch;
 mod groups;
 mod guard;
+mod leaders;
 mod login;
 mod lookup;
 mod mirror;

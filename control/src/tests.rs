@@ -240,6 +240,7 @@ fn a_first_start_registers_the_broker_and_makes_the_offsets_topic(driver: Driver
         host: "localhost".to_owned(),
         port: 9092,
         rack: None,
+        listeners: Vec::new(),
     };
     assert_eq!(world.image.brokers().collect::<Vec<_>>(), [&endpoint]);
     let offsets = world.image.topic_by_name(OFFSETS_TOPIC).unwrap();

@@ -435,6 +435,7 @@ fn endpoint() -> BrokerEndpoint {
         host: "localhost".to_owned(),
         port: 9_092,
         rack: None,
+        listeners: Vec::new(),
     }
 }
 
@@ -543,6 +544,9 @@ fn topic_view(key: &TopicKey) -> TopicView {
             leader_epoch: LeaderEpoch::ZERO,
             replicas: vec![BrokerId::new(1)],
             isr: vec![BrokerId::new(1)],
+            elr: Vec::new(),
+            offline: Vec::new(),
+            adding: Vec::new(),
         }],
     }
 }

@@ -35,6 +35,7 @@ pub(crate) enum Code {
     InvalidTopicException = 17,
     RecordListTooLarge = 18,
     NotEnoughReplicas = 19,
+    NotEnoughReplicasAfterAppend = 20,
     InvalidRequiredAcks = 21,
     IllegalGeneration = 22,
     InconsistentGroupProtocol = 23,
@@ -63,6 +64,7 @@ pub(crate) enum Code {
     InvalidProducerIdMapping = 49,
     InvalidTransactionTimeout = 50,
     ConcurrentTransactions = 51,
+    TransactionCoordinatorFenced = 52,
     TransactionalIdAuthorizationFailed = 53,
     SecurityDisabled = 54,
     OperationNotAttempted = 55,
@@ -81,6 +83,7 @@ pub(crate) enum Code {
     FencedLeaderEpoch = 74,
     UnknownLeaderEpoch = 75,
     UnsupportedCompressionType = 76,
+    OffsetNotAvailable = 78,
     MemberIdRequired = 79,
     PreferredLeaderNotAvailable = 80,
     GroupMaxSizeReached = 81,
@@ -196,7 +199,7 @@ fn partition(error: &PartitionError) -> Code {
         PartitionError::Denied(right) => denied(*right),
         PartitionError::UnknownTopicOrPartition => Code::UnknownTopicOrPartition,
         PartitionError::UnknownTopicId => Code::UnknownTopicId,
-        PartitionError::NotLeader => Code::NotLeaderOrFollower,
+        PartitionError::NotLeader | PartitionError::LedBy(_) => Code::NotLeaderOrFollower,
         PartitionError::FencedLeaderEpoch { .. } => Code::FencedLeaderEpoch,
         PartitionError::UnknownLeaderEpoch { .. } => Code::UnknownLeaderEpoch,
         PartitionError::Storage(_) => Code::KafkaStorageError,
@@ -238,6 +241,9 @@ pub(crate) fn append(error: &AppendError) -> Code {
         AppendError::Transaction(error) => not_in_transaction(*error, Code::NotEnoughReplicas),
         AppendError::InternalTopic => Code::InvalidTopicException,
         AppendError::StoredBytes | AppendError::Mirrored => Code::PolicyViolation,
+        AppendError::NotEnoughReplicas => Code::NotEnoughReplicas,
+        AppendError::NotEnoughReplicasAfterAppend => Code::NotEnoughReplicasAfterAppend,
+        AppendError::CoordinatorFenced => Code::TransactionCoordinatorFenced,
         AppendError::TimedOut => Code::RequestTimedOut,
         // Retriable: space may be freed, and another broker may lead by then.
         AppendError::DiskFull => Code::KafkaStorageError,
@@ -249,6 +255,7 @@ pub(crate) fn read(error: &ReadError) -> Code {
     match error {
         ReadError::Partition(error) => partition_read(error),
         ReadError::OutOfRange { .. } => Code::OffsetOutOfRange,
+        ReadError::OffsetNotAvailable => Code::OffsetNotAvailable,
         ReadError::Damaged { .. } => Code::KafkaStorageError,
     }
 }
@@ -280,7 +287,7 @@ pub(crate) fn metadata(error: &MetadataError) -> Code {
         MetadataError::UnknownCredential => Code::ResourceNotFound,
         MetadataError::UnacceptableCredential(_) => Code::UnacceptableCredential,
         MetadataError::DeletionDisabled => Code::TopicDeletionDisabled,
-        MetadataError::TimedOut => Code::RequestTimedOut,
+        MetadataError::TimedOut | MetadataError::NoQuorum => Code::RequestTimedOut,
         MetadataError::QuotaExceeded => Code::ThrottlingQuotaExceeded,
         MetadataError::NoRoom | MetadataError::NotAudited(_) => Code::KafkaStorageError,
     }

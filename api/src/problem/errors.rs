@@ -8,9 +8,10 @@
 use super::{
     BUSY, CONTRADICTION, DAMAGED, DELETION_DISABLED, DENIED, DISK_FULL, GROUP_HAS_MEMBERS,
     GROUP_LOADING, GROUP_REFUSED, INVALID_CONFIG, INVALID_PARTITIONS, INVALID_REPLICATION,
-    INVALID_TOPIC, KEEPS_RECORDS, Kind, LIMIT_REACHED, METADATA_TIMED_OUT, MIRRORED, NO_ANSWER,
+    INVALID_TOPIC, KEEPS_RECORDS, Kind, LIMIT_REACHED, METADATA_TIMED_OUT, MIRRORED, NO_QUORUM,
     NOT_LEADER, OUT_OF_RANGE, OWN_TOPIC, Problem, REFUSED_RECORD, SECURITY_DISABLED, STORAGE,
-    TOO_LARGE, TOPIC_EXISTS, UNKNOWN_GROUP, UNKNOWN_PARTITION, UNKNOWN_TOPIC,
+    TOO_FEW_REPLICAS, TOO_LARGE, TOPIC_EXISTS, UNCONFIRMED, UNKNOWN_GROUP, UNKNOWN_PARTITION,
+    UNKNOWN_TOPIC,
 };
 use crate::error::{
     AppendError, DeleteRecordsError, GroupError, MetadataError, PartitionError, ReadError,
@@ -34,6 +35,7 @@ impl From<&MetadataError> for &'static Kind {
             }
             MetadataError::DeletionDisabled => DELETION_DISABLED,
             MetadataError::TimedOut => METADATA_TIMED_OUT,
+            MetadataError::NoQuorum => NO_QUORUM,
             MetadataError::QuotaExceeded => BUSY,
             MetadataError::LimitReached(_) => LIMIT_REACHED,
             MetadataError::NoRoom => DISK_FULL,
@@ -51,6 +53,7 @@ impl From<&PartitionError> for &'static Kind {
                 UNKNOWN_PARTITION
             }
             PartitionError::NotLeader
+            | PartitionError::LedBy(_)
             | PartitionError::FencedLeaderEpoch { .. }
             | PartitionError::UnknownLeaderEpoch { .. } => NOT_LEADER,
             PartitionError::Storage(_) => STORAGE,
@@ -71,9 +74,11 @@ impl From<&AppendError> for &'static Kind {
             | AppendError::InvalidTimestamp { .. }
             | AppendError::OutOfOrder { .. }
             | AppendError::ProducerFenced
+            | AppendError::CoordinatorFenced
             | AppendError::Transaction(_) => REFUSED_RECORD,
             AppendError::InternalTopic => OWN_TOPIC,
-            AppendError::TimedOut => NO_ANSWER,
+            AppendError::NotEnoughReplicas => TOO_FEW_REPLICAS,
+            AppendError::TimedOut | AppendError::NotEnoughReplicasAfterAppend => UNCONFIRMED,
             AppendError::DiskFull => DISK_FULL,
             AppendError::StoredBytes => LIMIT_REACHED,
             AppendError::Mirrored => MIRRORED,
@@ -86,6 +91,7 @@ impl From<&ReadError> for &'static Kind {
         match error {
             ReadError::Partition(error) => error.into(),
             ReadError::OutOfRange { .. } => OUT_OF_RANGE,
+            ReadError::OffsetNotAvailable => NOT_LEADER,
             ReadError::Damaged { .. } => DAMAGED,
         }
     }

@@ -242,6 +242,7 @@ impl Appending {
             acks: Acks::All,
             batch: self.batch.clone(),
             info: self.info,
+            timeout_ms: 30_000,
             inspect_bytes_max: 1 << 20,
             scrutiny: Scrutiny::Header,
             transaction: None,

@@ -99,6 +99,7 @@ impl Step {
                     host: host.clone(),
                     port: *port,
                     rack: rack.clone(),
+                    listeners: Vec::new(),
                 };
                 self.register(endpoint, *incarnation, CleanStop::from(*is_clean))
             }

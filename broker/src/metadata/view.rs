@@ -44,6 +44,9 @@ pub fn topic_view(topic: &TopicState) -> TopicView {
             leader_epoch: state.leader_epoch,
             replicas: state.replicas.clone(),
             isr: state.isr.clone(),
+            elr: Vec::new(),
+            offline: Vec::new(),
+            adding: Vec::new(),
         })
         .collect();
     TopicView {

@@ -49,6 +49,7 @@ impl Shard {
             topic,
             partition,
             acks,
+            timeout_ms: _,
             batch,
             info,
             inspect_bytes_max,
@@ -139,13 +140,13 @@ impl Shard {
             .ok()
             .and_then(|at| topic.partitions.get(at));
         let state = state.ok_or(PartitionError::UnknownTopicOrPartition)?;
-        if state.leader != Some(self.config.broker.broker) {
-            return Err(PartitionError::NotLeader);
-        }
         let tp = TopicPartition {
             topic: topic.id,
             partition,
         };
+        if state.leader != Some(self.config.broker.broker) {
+            return Err(self.not_leader(tp));
+        }
         self.directory.log_of(tp).ok_or(PartitionError::NotLeader)
     }
 

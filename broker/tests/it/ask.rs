@@ -77,6 +77,7 @@ pub(crate) fn append(topic: &str, batch: BytesMut) -> Append {
         acks: Acks::All,
         batch,
         info,
+        timeout_ms: 30_000,
         inspect_bytes_max: 1 << 20,
         scrutiny: Scrutiny::Header,
         transaction: None,

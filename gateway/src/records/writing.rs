@@ -15,6 +15,7 @@ use api::{PartitionCommand, PartitionReply, Problem, Reply, TopicCommand, TopicR
 use futures_util::future::join_all;
 use model::batch::{BatchBuilder, BatchInfo, NewRecord};
 use model::ids::PartitionId;
+use model::limits::http::ANSWER_TIME_MAX;
 use model::limits::http::{BODY_BYTES_MAX, WRITTEN_MAX};
 use model::partitioner::partition_for;
 use model::text::without_bom;
@@ -361,6 +362,7 @@ async fn store(
         acks,
         batch,
         info,
+        timeout_ms: u32::try_from(ANSWER_TIME_MAX.as_millis()).unwrap_or(u32::MAX),
         inspect_bytes_max: BODY_BYTES_MAX,
         scrutiny: Scrutiny::Header,
         transaction: None,

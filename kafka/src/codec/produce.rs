@@ -47,6 +47,8 @@ pub(crate) struct ProduceRequest<'a> {
     pub(crate) transactional_id: Option<Cow<'a, str>>,
     /// As sent: -1, 0, 1, or an error.
     pub(crate) acks: i16,
+    /// How long to wait for other replicas, ms.
+    pub(crate) timeout_ms: i32,
     /// Topics in order.
     pub(crate) topics: Few<TopicSpan>,
     /// Their partitions in order; their record ranges ascend.
@@ -74,8 +76,7 @@ impl<'a> ProduceRequest<'a> {
         };
         self.transactional_id = reader.nullable_text_bytes()?.map(text::read);
         self.acks = reader.i16()?;
-        // The timeout bounds the wait for other replicas, of which there are none.
-        reader.i32()?;
+        self.timeout_ms = reader.i32()?;
         for _ in 0..reader.array()? {
             let label = if version >= FIRST_WITH_IDS {
                 TopicLabel::read_id(&mut reader)?

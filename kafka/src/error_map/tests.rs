@@ -27,6 +27,10 @@ fn transient_states_have_retriable_codes() {
         append(&AppendError::Partition(PartitionError::NotLeader)),
         append(&AppendError::DiskFull),
         append(&AppendError::TimedOut),
+        append(&AppendError::NotEnoughReplicas),
+        append(&AppendError::NotEnoughReplicasAfterAppend),
+        read(&ReadError::OffsetNotAvailable),
+        metadata(&MetadataError::NoQuorum),
         read(&ReadError::Partition(PartitionError::Busy)),
         read(&ReadError::Damaged {
             offset: Offset::ZERO,

@@ -23,6 +23,8 @@ use crate::gather::{Call, FanOut, Response, Step};
 
 /// First version that returns epochs.
 const FIRST_WITH_EPOCH: i16 = 4;
+/// First version that knows `OFFSET_NOT_AVAILABLE`.  spec: KIP-207
+const FIRST_WITH_NOT_AVAILABLE: i16 = 5;
 
 /// The fields in a partition's answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -162,6 +164,10 @@ fn entry(place: &Place, outcome: Outcome, version: i16) -> ListOffsetsPartitionR
     });
     let listed = match outcome {
         Ok(listed) => listed,
+        Err(Code::OffsetNotAvailable) if version < FIRST_WITH_NOT_AVAILABLE => {
+            entry.error_code = Code::LeaderNotAvailable.to_wire();
+            return entry;
+        }
         Err(code) => {
             entry.error_code = code.to_wire();
             return entry;

@@ -60,6 +60,7 @@ type Outcome = Result<Appended, Box<Rejected>>;
 /// The parameters shared by all batches of a request.
 struct Terms {
     acks: Acks,
+    timeout_ms: u32,
     version: i16,
     transaction: Option<Arc<Membership>>,
     // The number of compressed batches, which share the request's decompression budget.
@@ -90,6 +91,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     let ProduceRequest {
         transactional_id,
         acks,
+        timeout_ms,
         topics,
         partitions,
     } = body;
@@ -113,6 +115,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         Ok(acks) => {
             let terms = Terms {
                 acks,
+                timeout_ms: u32::try_from(timeout_ms).unwrap_or(0),
                 version,
                 transaction,
                 compressed: compressed_batches(&frame, &partitions),
@@ -154,6 +157,7 @@ impl Appends {
                             topic: topic.label.to_key(),
                             partition,
                             acks: terms.acks,
+                            timeout_ms: terms.timeout_ms,
                             batch,
                             info,
                             inspect_bytes_max: inspect_bytes_max(&info, terms.compressed),
@@ -334,6 +338,9 @@ fn rejected(error: AppendError) -> Box<Rejected> {
         | AppendError::Transaction(_)
         | AppendError::InternalTopic
         | AppendError::TimedOut
+        | AppendError::NotEnoughReplicas
+        | AppendError::NotEnoughReplicasAfterAppend
+        | AppendError::CoordinatorFenced
         | AppendError::StoredBytes
         | AppendError::Mirrored
         | AppendError::DiskFull => Vec::new(),

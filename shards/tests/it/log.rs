@@ -71,6 +71,7 @@ fn append(now: Now, partition: PartitionId, value: &[u8]) -> Command {
         acks: Acks::All,
         batch,
         info,
+        timeout_ms: 30_000,
         inspect_bytes_max: 1 << 20,
         scrutiny: Scrutiny::Header,
         transaction: None,

@@ -253,6 +253,7 @@ fn take_broker(from: &mut Reader<'_>, image: &mut Image) -> Result<(), DecodeErr
         host: from.text(NAME_BYTES_MAX)?.to_owned(),
         port: from.u16()?,
         rack: from.optional_text(NAME_BYTES_MAX)?.map(str::to_owned),
+        listeners: Vec::new(),
     };
     let incarnation = from.array()?;
     let registered_at = MetaIndex::new(from.u64()?);

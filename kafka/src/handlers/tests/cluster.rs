@@ -35,6 +35,7 @@ fn endpoint() -> BrokerEndpoint {
         host: "broker.example".into(),
         port: 9092,
         rack: Some("r1".into()),
+        listeners: Vec::new(),
     }
 }
 
@@ -54,6 +55,9 @@ pub(super) fn topic(name: &str) -> TopicView {
         leader_epoch: LeaderEpoch::new(4),
         replicas: vec![BrokerId::new(1)],
         isr: vec![BrokerId::new(1)],
+        elr: Vec::new(),
+        offline: Vec::new(),
+        adding: Vec::new(),
     };
     TopicView {
         name: name.into(),

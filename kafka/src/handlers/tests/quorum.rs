@@ -52,6 +52,7 @@ fn answer(command: Command, leader: Option<u32>) -> Reply {
         host: format!("b{id}"),
         port: 9_092,
         rack: None,
+        listeners: Vec::new(),
     };
     ClusterReply::Quorum(Ok((view, vec![endpoint(1), endpoint(3)]))).into()
 }
