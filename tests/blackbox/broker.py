@@ -34,11 +34,12 @@ def wait_until(what, condition, seconds=30.0, pause=0.01):
 class Broker:
     """One broker process on one data directory; may be killed and started again."""
 
-    def __init__(self, data, cores=2, flags=()):
+    def __init__(self, data, cores=2, flags=(), inside=lambda *command: command):
+        self.inside = inside
         self.data = pathlib.Path(data)
         self.cores = cores
         self.flags = list(flags)
-        self.process = None
+        self.process = self.ready = None
         self.address = self.http = None
         self.listen = "127.0.0.1:0"
         self.log_path = self.data.parent / f"{self.data.name}.log"
@@ -57,17 +58,25 @@ class Broker:
 
     def start(self):
         """Starts the process and waits until it serves. The port stays the same over restarts."""
-        ready = self.data.parent / f"{self.data.name}.ready"
-        ready.unlink(missing_ok=True)
+        self.spawn()
+        return self.wait_ready()
+
+    def spawn(self):
+        """Starts the process without waiting for it."""
+        self.ready = self.data.parent / f"{self.data.name}.ready"
+        self.ready.unlink(missing_ok=True)
         self.data.mkdir(parents=True, exist_ok=True)
         command = [binary(), "serve", "--data-dir", str(self.data), "--kafka-listen", self.listen, "--set", "storage.ballast=0"]
-        command += ["--cores", str(self.cores), "--ready-file", str(ready), *self.flags]
+        command += ["--cores", str(self.cores), "--ready-file", str(self.ready), *self.flags]
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(command, stdout=log, stderr=log)
-        wait_until("broker ready", lambda: ready.exists() or self.process.poll() is not None)
+            self.process = subprocess.Popen(self.inside(*command), stdout=log, stderr=log)
+
+    def wait_ready(self):
+        """Waits until the process serves."""
+        wait_until("broker ready", lambda: self.ready.exists() or self.process.poll() is not None)
         if self.process.poll() is not None:
             raise AssertionError(f"broker ended with {self.process.returncode}: {self.log()}")
-        places = json.loads(ready.read_text())
+        places = json.loads(self.ready.read_text())
         self.address, self.http = places["kafka"], places.get("http")
         self.listen = self.address
         return self

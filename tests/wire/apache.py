@@ -77,23 +77,43 @@ class Apache:
         other.settings["listeners"] = other.settings["listeners"].rpartition(",")[0]
         return other
 
-    def __enter__(self):
+    def format(self):
+        """Writes the configuration and formats the data directory."""
         self.home.mkdir(parents=True, exist_ok=True)
         config = properties(self.home / "server.properties", self.settings)
         users = ["--add-scram", f"SCRAM-SHA-256=[name=admin,password={self.admin}]"] if self.admin else []
-        voters = "--standalone" if "controller" in self.settings["process.roles"] else "--no-initial-controllers"
-        subprocess.run(java("kafka.tools.StorageTool", "format", "-t", "YXBhY2hlLWthZmthLXJlZg", "-c", config, voters, *users),
+        voters = ["--standalone" if "controller" in self.settings["process.roles"] else "--no-initial-controllers"]
+        if "controller.quorum.voters" in self.settings:
+            voters = []
+        subprocess.run(java("kafka.tools.StorageTool", "format", "-t", "YXBhY2hlLWthZmthLXJlZg", "-c", config, *voters, *users),
                        check=True, stdout=subprocess.DEVNULL)
+
+    def spawn(self):
+        """Starts the process without waiting for it."""
+        command = java("kafka.Kafka", self.home / "server.properties", flags=self.flags, logs=True)
         with open(self.log, "wb") as log:
-            self.process = subprocess.Popen(self.inside(*java("kafka.Kafka", config, flags=self.flags, logs=True)), stdout=log, stderr=log)
+            self.process = subprocess.Popen(self.inside(*command), stdout=log, stderr=log)
+
+    def wait_ready(self):
+        """Waits until the process serves."""
+        wait_until("Apache Kafka serves", lambda: self.process.poll() is not None or b"Server started" in self.log.read_bytes(), 300, 0.1)
+        assert self.process.poll() is None, self.log.read_text()[-4000:]
+
+    def kill(self):
+        """kill -9."""
+        self.process.kill()
+        self.process.wait()
+
+    def __enter__(self):
+        self.format()
+        self.spawn()
         try:
-            wait_until("Apache Kafka serves", lambda: self.process.poll() is not None or b"Server started" in self.log.read_bytes(), 300)
-            assert self.process.poll() is None, self.log.read_text()[-4000:]
+            self.wait_ready()
         except BaseException:
-            self.__exit__()
+            self.kill()
             raise
         return self
 
     def __exit__(self, *_):
-        self.process.kill()
-        self.process.wait()
+        if self.process:
+            self.kill()
