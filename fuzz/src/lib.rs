@@ -17,6 +17,7 @@ pub mod http_text;
 pub mod jwt;
 pub mod kafka_request;
 pub mod kafka_stream;
+pub mod link_hello;
 pub mod login;
 pub mod metadata_codec;
 pub mod principal_rules;

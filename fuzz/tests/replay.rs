@@ -22,6 +22,7 @@ const TARGETS: &[Target] = &[
     ("jwt", rapidmq_fuzz::jwt::run),
     ("kafka_request", rapidmq_fuzz::kafka_request::run),
     ("kafka_stream", rapidmq_fuzz::kafka_stream::run),
+    ("link_hello", rapidmq_fuzz::link_hello::run),
     ("login", rapidmq_fuzz::login::run),
     ("metadata_codec", rapidmq_fuzz::metadata_codec::run),
     ("raft_files", rapidmq_fuzz::raft_files::run),

@@ -10,6 +10,7 @@ mod acceptor;
 mod clients;
 mod config;
 pub mod dev;
+pub mod peer;
 mod records;
 mod rules;
 mod session;

@@ -55,7 +55,7 @@ pub struct Certificate {
     pub not_after: Duration,
     /// Whether the key is an RSA key.
     pub is_rsa: bool,
-    public_key: Vec<u8>,
+    pub(crate) public_key: Vec<u8>,
     der: CertificateDer<'static>,
 }
 
@@ -110,7 +110,7 @@ impl Certificate {
         both.is_some_and(|(leaf, host)| leaf.verify_is_valid_for_subject_name(&host).is_ok())
     }
 
-    /// Whether this certificate's key signed a revocation list.
+    /// Whether this certificate's key signed a revocation list or a certificate.
     pub(crate) fn has_signed(&self, list: &[u8]) -> bool {
         let Some([signed, _algorithm, signature]) = signed_parts(list) else {
             return false;
