@@ -13,6 +13,7 @@ pub mod config;
 pub mod coordinator;
 pub mod deadlines;
 pub mod group;
+pub mod handover;
 pub mod login;
 pub mod metadata;
 pub mod partition;

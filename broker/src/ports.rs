@@ -11,7 +11,9 @@ use api::cluster::QuorumView;
 use api::error::MetadataError;
 use model::ids::{MetaIndex, ShardId};
 
+use crate::handover::Handover;
 use crate::metadata::{Change, Image, MetadataCommand, MetadataResult};
+use crate::peer::PeerCore;
 
 /// A shard's request to the control core.
 #[derive(Clone, Debug)]
@@ -72,10 +74,18 @@ pub trait ControlPort: Send {
     fn propose(&self, proposal: Proposal) -> Result<(), Box<Proposal>>;
     /// Reports that this shard applied everything up to `index`.
     fn applied(&self, shard: ShardId, index: MetaIndex);
+    /// Asks for a link from `shard` to another broker's core. The outcome comes through [`CorePort::try_hand_over`].
+    fn dial(&self, shard: ShardId, peer: PeerCore) {
+        let _ = (shard, peer);
+    }
 }
 
 /// How the control core (or main) reaches a data core. May wait for room; never called by a data core.
 pub trait CorePort: Send + Sync {
+    /// Hands a link over without waiting. A full mailbox drops it, and the dialing core tries again later.
+    fn try_hand_over(&self, handover: Handover) {
+        drop(handover);
+    }
     /// Hands a message over and wakes the core.
     fn deliver(&self, message: CoreMessage);
 }

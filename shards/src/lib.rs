@@ -16,6 +16,7 @@ mod clock;
 pub mod disk;
 mod faults;
 mod guest;
+mod links;
 mod machine;
 mod mailbox;
 mod mesh;

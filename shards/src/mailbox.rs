@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use api::audit::AuditEvent;
 use api::session::Parcel;
+use broker::handover::Handover;
 use broker::{CoreMessage, CorePort};
 use crossbeam_channel::{Receiver, Sender};
 use model::ids::ConnectionId;
@@ -26,6 +27,8 @@ const LETTERS_MAX: usize = 1024;
 pub(crate) enum Letter {
     /// From the control core or main.
     Control(CoreMessage),
+    /// A link to another broker, or the failure of a dial.
+    Link(Handover),
     /// From the file helper.
     File(Box<FileDone>),
     /// The result of a connection's job.
@@ -82,6 +85,12 @@ impl MailSlot {
 }
 
 impl CorePort for MailSlot {
+    fn try_hand_over(&self, handover: Handover) {
+        if self.letters.try_send(Letter::Link(handover)).is_ok() {
+            self.waker.wake();
+        }
+    }
+
     fn deliver(&self, message: CoreMessage) {
         self.send(Letter::Control(message));
     }

@@ -27,12 +27,14 @@ use model::time::{Instant, Now};
 mod alarm;
 mod guard;
 mod park;
+mod peers;
 #[cfg(test)]
 mod tests;
 
 use crate::clock::Clock;
 use crate::disk::{DirectDisk, Ended, Written};
 use crate::guest::Seat;
+use crate::links::{Links, is_link};
 use crate::mailbox::{Letter, Mailbox};
 use crate::mesh::{Mesh, MeshMessage};
 use crate::net::{Net, Turn};
@@ -180,6 +182,7 @@ pub(crate) struct Pump<M> {
     machine: M,
     ring: Ring,
     net: Net,
+    links: Links,
     disk: DirectDisk,
     mesh: Mesh,
     seat: Seat,
@@ -218,6 +221,7 @@ impl<M: Machine> Pump<M> {
             machine: parts.machine,
             ring: parts.ring,
             net: parts.net,
+            links: Links::default(),
             disk: parts.disk,
             mesh: parts.mesh,
             seat: parts.seat,
@@ -275,6 +279,7 @@ impl<M: Machine> Pump<M> {
         self.is_behind = false;
         self.machine.handle(self.now, Input::RoundEnd)?;
         self.carry_out()?;
+        self.links.serve_touched(&mut self.ring)?;
         self.serve_listeners()?;
         self.close_dismissed();
         self.net.serve_touched(self.now.instant, &mut self.ring)?;
@@ -320,6 +325,10 @@ impl<M: Machine> Pump<M> {
                 buffer,
                 result,
             } => {
+                if is_link(connection) {
+                    self.links.received(connection, buffer, result);
+                    return self.feed_peer_inputs();
+                }
                 let began = self.begin_work();
                 let mut turn = Turn {
                     now: self.now,
@@ -335,6 +344,10 @@ impl<M: Machine> Pump<M> {
                 message,
                 result,
             } => {
+                if is_link(connection) {
+                    self.links.sent(connection, message, result);
+                    return self.feed_peer_inputs();
+                }
                 self.net.sent(connection, message, result, now);
                 Ok(())
             }
@@ -443,6 +456,10 @@ impl<M: Machine> Pump<M> {
             match self.mailbox.try_receive() {
                 None => return Ok(()),
                 Some(Letter::Control(message)) => self.take_control(message)?,
+                Some(Letter::Link(handover)) => {
+                    self.links.adopt(handover);
+                    self.feed_peer_inputs()?;
+                }
                 Some(Letter::File(done)) => {
                     let ended = self.disk.file_done(*done);
                     self.feed_io(ended)?;
@@ -651,7 +668,7 @@ impl<M: Machine> Pump<M> {
                 Output::Propose(proposal) => self.propose(proposal),
                 Output::Applied(index) => self.control.applied(self.router.me(), index),
                 Output::Alarm(alarm) => alarm::report(self.router.me(), &alarm),
-                Output::Peer(_) => {}
+                Output::Peer(output) => self.act_on_link(output)?,
                 Output::Stopped => self.machine_stopped(),
             }
         }

@@ -13,6 +13,7 @@ mod on_both_drivers;
 mod echo;
 mod files;
 mod guest;
+mod links;
 mod log;
 mod network;
 mod rig;

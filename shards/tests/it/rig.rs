@@ -47,27 +47,17 @@ impl Rig {
     pub(crate) fn start_with(driver: Driver, cores: usize, request_bytes_max: usize) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let (sender, applied) = crossbeam_channel::unbounded();
-        let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let core = |_| CoreConfig {
             birth: Box::new(|birth: shards::Birth<'_>| Ok(EchoMachine::new(birth.shard))),
             control: Box::new(Applied(sender.clone())) as Box<dyn ControlPort>,
             cpu: None,
         };
-        let running = shards::start(StartConfig {
-            rings: shards::Rings::open(Some(driver), cores).unwrap(),
-            cores: (0..cores).map(core).collect(),
-            listeners: vec![(
-                Listeners::bind(any, cores).unwrap(),
-                shards::Door::open(Arc::new(EchoSession::boxed)),
-            )],
-            data_dir: directory.path().to_owned(),
-            image: Arc::default(),
-            busy_poll: Duration::ZERO,
+        let running = start_cores(
+            driver,
+            (0..cores).map(core).collect(),
+            &directory,
             request_bytes_max,
-            stall: StallLimits::default(),
-            on_fatal: Arc::new(|fatal| panic!("{fatal}")),
-        })
-        .unwrap();
+        );
         Self {
             running,
             applied,
@@ -87,6 +77,30 @@ impl Rig {
         self.running.begin_stop();
         assert!(self.running.join(PATIENCE), "all cores stop in order");
     }
+}
+
+pub(crate) fn start_cores<M: shards::Machine + 'static>(
+    driver: Driver,
+    cores: Vec<CoreConfig<M>>,
+    directory: &TempDir,
+    request_bytes_max: usize,
+) -> Running {
+    let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+    shards::start(StartConfig {
+        rings: shards::Rings::open(Some(driver), cores.len()).unwrap(),
+        listeners: vec![(
+            Listeners::bind(any, cores.len()).unwrap(),
+            shards::Door::open(Arc::new(EchoSession::boxed)),
+        )],
+        cores,
+        data_dir: directory.path().to_owned(),
+        image: Arc::default(),
+        busy_poll: Duration::ZERO,
+        request_bytes_max,
+        stall: StallLimits::default(),
+        on_fatal: Arc::new(|fatal| panic!("{fatal}")),
+    })
+    .unwrap()
 }
 
 pub(crate) struct Client {
