@@ -11,6 +11,7 @@ mod boot;
 mod check;
 mod directory;
 mod handle;
+pub mod links;
 mod mailbox;
 mod runtime;
 mod seed;

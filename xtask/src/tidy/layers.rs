@@ -20,7 +20,7 @@ const ARROWS: &[(&str, &str, &[&str])] = &[
     (
         "control",
         "control",
-        &["broker", "raft-host", "storage", "api", "model"],
+        &["broker", "raft-host", "storage", "tls", "api", "model"],
     ),
     ("tls", "tls", &["api", "model"]),
     ("mover", "mover", &["crypto", "model", "storage"]),
