@@ -29,8 +29,8 @@ pub struct BrokerConfig {
     pub audit: AuditConfig,
     /// `num.partitions`.
     pub partitions_default: u32,
-    /// `default.replication.factor`.
-    pub replication_factor_default: u16,
+    /// `default.replication.factor`; `None` for three replicas, as far as there are brokers.
+    pub replication_factor_default: Option<u16>,
     /// `auto.create.topics.enable`.
     pub auto_create_topics: bool,
     /// Accept a replication factor above the number of brokers and clamp it (docs/design/kafka.md#configs).
@@ -64,7 +64,7 @@ impl Default for BrokerConfig {
             access: Policy::default(),
             audit: AuditConfig::default(),
             partitions_default: 1,
-            replication_factor_default: 1,
+            replication_factor_default: None,
             auto_create_topics: true,
             clamp_replication_factor: false,
             offsets_partitions: 50,

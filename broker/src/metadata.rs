@@ -7,6 +7,7 @@
 
 pub mod acls;
 pub mod apply;
+mod brokers;
 mod catalogue;
 pub mod codec;
 pub mod configs;
@@ -19,8 +20,10 @@ mod owners;
 pub mod placement;
 pub mod plan;
 pub mod quotas;
+mod replicas;
 pub mod restored;
 pub mod settings;
+mod strength;
 pub mod telemetry;
 pub mod tokens;
 pub mod users;
@@ -34,12 +37,14 @@ use std::collections::BTreeMap;
 use api::acl::Acl;
 use api::error::MetadataError;
 use api::metadata::ConfigChange;
-use model::ids::{BrokerId, PartitionId, ProducerId, TopicId};
+use model::ids::{BrokerId, PartitionId, ProducerId, TopicId, TopicPartition};
 use model::offset::LeaderEpoch;
+use rpds::VectorSync;
 
 pub use apply::StateMachine;
+pub use brokers::{BrokerEpoch, BrokerState, FEATURES, Profile, Standing};
 pub use configs::describe::describe_configs;
-pub use image::{BrokerState, Image};
+pub use image::Image;
 pub use internal::{audit_topic, offsets_topic, transactions_topic};
 pub use mirrors::plan_mirror;
 pub use names::{TRANSACTIONS_TOPIC, is_internal};
@@ -47,22 +52,14 @@ pub use plan::{
     describe_created, plan_alter, plan_create, plan_create_all, plan_create_partitions, plan_delete,
 };
 pub use quotas::{QuotaSetting, QuotaTable, plan_quotas};
+pub use replicas::{
+    DAMAGE_MAX, Damage, Election, ElectionKind, Fitness, KeyRange, PartitionChange,
+    PartitionRequest, PartitionState, REQUESTS_MAX, Registration, ReplicaCommand,
+};
 pub use settings::{TimestampType, TopicSettings};
+pub use strength::FACTOR_MARK;
 pub use users::{User, UserChange};
 pub use view::metadata_view;
-
-/// One partition in the image.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PartitionState {
-    /// Replicas, preferred first.
-    pub replicas: Vec<BrokerId>,
-    /// In sync.
-    pub isr: Vec<BrokerId>,
-    /// Leader.
-    pub leader: Option<BrokerId>,
-    /// Generation of leadership.
-    pub leader_epoch: LeaderEpoch,
-}
 
 /// One topic in the image.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,10 +70,35 @@ pub struct TopicState {
     pub id: TopicId,
     /// Internal topics are not written by clients.
     pub is_internal: bool,
-    /// By index.
-    pub partitions: Vec<PartitionState>,
+    /// By index. Images share the records, so a change of one copies no other.
+    pub partitions: VectorSync<PartitionState>,
     /// Overrides set on the topic, by key.
     pub configs: BTreeMap<String, String>,
+}
+
+impl TopicState {
+    /// Every partition with its record.
+    pub fn records(&self) -> impl Iterator<Item = (TopicPartition, &PartitionState)> {
+        let all = self.partitions.iter().enumerate();
+        all.map(|(index, state)| (self.partition_at(index), state))
+    }
+
+    fn partition_at(&self, index: usize) -> TopicPartition {
+        debug_assert!(
+            index <= self.partitions.len(),
+            "partitions are numbered without gaps"
+        );
+        TopicPartition {
+            topic: self.id,
+            partition: PartitionId::new(u32::try_from(index).unwrap_or(u32::MAX)),
+        }
+    }
+
+    fn change_each(&mut self, mut change: impl FnMut(&mut PartitionState)) {
+        for index in 0..self.partitions.len() {
+            change(&mut self.partitions[index]);
+        }
+    }
 }
 
 /// A topic to create, all defaults resolved by the proposer.
@@ -97,7 +119,8 @@ pub struct TopicSpec {
 /// A change to metadata, as stored in the Raft log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MetadataCommand {
-    /// A broker started. An unclean start bumps the leader epoch of every partition it leads (docs/design/kafka.md#leader-epochs).
+    /// A broker outside a cluster started. An unclean start bumps the leader epoch of every partition it leads
+    /// (docs/design/kafka.md#leader-epochs).
     RegisterBroker {
         /// The broker.
         broker: BrokerId,
@@ -112,6 +135,8 @@ pub enum MetadataCommand {
         /// Whether the last stop left the clean marker.
         is_clean: bool,
     },
+    /// Change brokers or partition records of a cluster.
+    Replica(ReplicaCommand),
     /// Create topics; each succeeds or fails on its own.
     CreateTopics(Vec<TopicSpec>),
     /// Create topics that count towards the limits of this user.
@@ -170,7 +195,13 @@ pub enum Change {
     TopicConfigChanged(TopicId),
     /// Leader epochs of the topic changed.
     EpochsChanged(TopicId),
-    /// Broker registrations or broker configs changed. Broker configs are defaults of topic configs, so
+    /// The record of one partition changed.
+    Partition(TopicPartition),
+    /// The epoch, address or standing of a cluster's broker changed.
+    Registration(BrokerId),
+    /// A snapshot replaced the image, so anything may differ.
+    Everything,
+    /// A lone broker registered, or broker configs changed. Broker configs are defaults of topic configs, so
     /// the settings of every topic must be derived again.
     BrokersChanged,
     /// Configs of a group or of a subscription changed; their users read them on demand.

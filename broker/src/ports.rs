@@ -9,10 +9,12 @@ use std::sync::Arc;
 
 use api::cluster::QuorumView;
 use api::error::MetadataError;
-use model::ids::{MetaIndex, ShardId};
+use model::ids::{BrokerId, MetaIndex, ShardId, TopicPartition};
+use model::offset::{LeaderEpoch, Offset};
+use model::time::Instant;
 
 use crate::handover::Handover;
-use crate::metadata::{Change, Image, MetadataCommand, MetadataResult};
+use crate::metadata::{BrokerEpoch, Change, Damage, Image, MetadataCommand, MetadataResult};
 use crate::peer::PeerCore;
 
 /// A shard's request to the control core.
@@ -22,6 +24,8 @@ pub enum Wish {
     Change(MetadataCommand),
     /// Describe the metadata quorum.  Answer: [`CoreMessage::Quorum`].
     Quorum,
+    /// Tell this broker's session with the controller something. The proposal's id is not used.
+    Report(Report),
 }
 
 /// A request and its sender.
@@ -61,8 +65,137 @@ pub enum CoreMessage {
         /// The quorum.
         view: QuorumView,
     },
+    /// From this broker's session with the controller. A broker outside a cluster gets none.
+    Notice(Notice),
     /// Stop in order: write everything, clean marker, then report.
     Shutdown,
+}
+
+/// From a broker's session to one of its cores.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Notice {
+    /// Name the logs that recovery found damaged.  Answer: [`Report::Attested`].
+    Attest,
+    /// This process is registered, and the core has the image that says so.
+    Registered(BrokerEpoch),
+    /// The controller will not fence this broker for silence before this time.
+    Lease(Instant),
+    /// Give a sign of life.  Answer: [`Report::Health`].
+    Probe,
+    /// Describe logs for an election.  Answer: [`Report::Summaries`].
+    Summarize {
+        /// Correlates with the answer.
+        ticket: u64,
+        /// Partitions of this core.
+        partitions: Vec<TopicPartition>,
+    },
+    /// The answer to [`Report::Question`].
+    Answer {
+        /// The question's id.
+        id: u64,
+        /// The answer.
+        answer: Box<Answer>,
+    },
+}
+
+/// From a core to its broker's session.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Report {
+    /// The damaged logs of the core's store, whether its image knows them or not.
+    Attested(Vec<(TopicPartition, Damage)>),
+    /// The core is alive.
+    Health(CoreHealth),
+    /// One summary for each partition that was asked for.
+    Summaries {
+        /// The request's ticket.
+        ticket: u64,
+        /// The summaries.
+        logs: Vec<LogSummary>,
+    },
+    /// A question of an operator, with an id.  Answer: [`Notice::Answer`].
+    Question(u64, Question),
+}
+
+/// What a core cannot read from its image.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Question {
+    /// The soft state of the cluster.
+    Pulse,
+    /// The logs of a partition's active replicas.
+    Logs(TopicPartition),
+}
+
+/// The answer to a [`Question`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Answer {
+    /// To `Pulse`.
+    Pulse(Pulse),
+    /// To `Logs`, in the order of broker ids.
+    Logs(Vec<ReplicaLog>),
+}
+
+/// The soft state of the cluster, as this broker knows it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Pulse {
+    /// The controller, if it answers.
+    pub controller: Option<BrokerId>,
+    /// The Raft term.
+    pub term: u64,
+    /// The voters of the metadata quorum.
+    pub voters: Vec<BrokerId>,
+    /// Brokers whose link was reset or refused.
+    pub unreachable: Vec<BrokerId>,
+    /// Committed records that brokers lack. Without a controller, only partitions led here count.
+    pub lag: Vec<(BrokerId, u64)>,
+}
+
+/// A log summary and its origin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReplicaLog {
+    /// The replica.
+    pub broker: BrokerId,
+    /// The process that answered.
+    pub epoch: BrokerEpoch,
+    /// Its log.
+    pub log: LogSummary,
+}
+
+/// The condition of one core.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CoreHealth {
+    /// A write has been in flight for more than two seconds.
+    pub is_disk_stalled: bool,
+    /// For each follower, the committed records that it lacks in the partitions that this core leads.
+    pub lag: Vec<(BrokerId, u64)>,
+}
+
+/// How far one replica's log reaches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogSummary {
+    /// The partition.
+    pub tp: TopicPartition,
+    /// The leader epoch of the last durable batch.
+    pub last_epoch: Option<LeaderEpoch>,
+    /// The offset after the last durable record.
+    pub end: Offset,
+    /// The replica knows that every offset below this one was committed.
+    pub floor: Offset,
+    /// What is wrong with the log.
+    pub damage: Option<Damage>,
+}
+
+impl LogSummary {
+    /// The summary of a log that has no records or does not exist.
+    #[must_use]
+    pub const fn empty(tp: TopicPartition) -> Self {
+        Self {
+            tp,
+            last_epoch: None,
+            end: Offset::ZERO,
+            floor: Offset::ZERO,
+            damage: None,
+        }
+    }
 }
 
 /// How a data core reaches the control core. Never blocks.

@@ -293,7 +293,8 @@ impl State {
 
     fn replace_image(&mut self, image: Arc<Image>, changes: &[Change]) {
         self.image = image;
-        let has_users_changed = changes.contains(&Change::UsersChanged);
+        let is_replaced = changes.contains(&Change::Everything);
+        let has_users_changed = is_replaced || changes.contains(&Change::UsersChanged);
         // A name that was decided may belong to another creator after a deletion.
         let is_deletion = |change: &Change| matches!(change, Change::TopicDeleted(_));
         if has_users_changed
@@ -302,7 +303,7 @@ impl State {
         {
             self.edition += 1;
         }
-        if changes.contains(&Change::QuotasChanged) {
+        if is_replaced || changes.contains(&Change::QuotasChanged) {
             self.census.replace_quotas(self.image.quotas().clone());
         }
         if has_users_changed {

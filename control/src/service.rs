@@ -111,6 +111,7 @@ impl Service {
         let Proposal { shard, id, wish } = proposal;
         let command = match wish {
             Wish::Change(command) => command,
+            Wish::Report(_) => return,
             Wish::Quorum => {
                 let view = self.voter.quorum();
                 return self.answer(shard, CoreMessage::Quorum { id, view });

@@ -357,6 +357,7 @@ fn many_proposals_at_once_are_all_answered_in_order(driver: Driver) {
                 assert_eq!(result, Ok(MetadataResult::Each(vec![Ok(())])));
                 answered.push(id);
             }
+            CoreMessage::Notice(_) => panic!("a lone broker has no session"),
             CoreMessage::Quorum { .. } => panic!("nobody asks for the quorum"),
             CoreMessage::Shutdown => panic!("nobody stops"),
         }

@@ -166,6 +166,7 @@ fn image(args: &Restore, found: &Found, backup: &Backup) -> Result<Image, Failur
         }
     }
     Ok(saved.restored(&Restoring {
+        broker: BrokerId::new(backup.node.broker),
         topics: backup.topics.iter().map(id).collect(),
         lifts_retention: args.no_retention,
         random: u32::from_le_bytes(secrets::random()?),

@@ -286,8 +286,7 @@ fn broker_config(settings: &Settings, listeners: &[Listener]) -> BrokerConfig {
         access: access::policy(settings, listeners),
         audit: access::audit(settings),
         partitions_default: settings.small("topic.num-partitions"),
-        replication_factor_default: u16::try_from(settings.number("topic.replication-factor"))
-            .unwrap_or(1),
+        replication_factor_default: settings.text("topic.replication-factor").parse().ok(),
         auto_create_topics: settings.is_on("topic.auto-create"),
         clamp_replication_factor: settings.is_on("topic.clamp-replication-factor"),
         offsets_partitions: settings.small("group.offsets-partitions"),

@@ -434,10 +434,10 @@ pub(crate) const KEYS: &[Key] = &[
     ),
     key(
         "topic.replication-factor",
-        ValueKind::Number(1, 1),
-        "1",
+        ValueKind::Word(&["auto", "1", "2", "3", "4", "5"]),
+        "auto",
         Some("default.replication.factor"),
-        "Replicas of a topic created without a factor; one broker holds one.",
+        "Replicas of a topic created without a factor: 1 to 5, or `auto`, which grows to three as brokers join.",
     ),
     key(
         "topic.durability",

@@ -6,20 +6,23 @@
 //! Invariants: total: every command gives an image, also one that a newer or broken proposer made.
 //! Source: docs/design/metadata.md#state-machine, docs/design/kafka.md#leader-epochs.
 
+mod replicas;
+
 use std::sync::Arc;
 
 use api::error::MetadataError;
 use api::metadata::{BrokerEndpoint, ConfigChange, ConfigResource};
 use model::ids::{BrokerId, MetaIndex, PartitionId, ProducerId, TopicId};
 use model::limits;
-use model::offset::LeaderEpoch;
-use rpds::RedBlackTreeMapSync;
+use rpds::{RedBlackTreeMapSync, VectorSync};
 
 use super::configs::change;
-use super::image::{BrokerState, ConfigMap, NOTHING};
+use super::image::{ConfigMap, NOTHING};
+use super::replicas::next_epoch;
+use super::strength::MIN_ISR_KEY;
 use super::{
-    Change, Image, MetadataCommand, MetadataResult, PartitionState, QuotaSetting, TopicSpec,
-    TopicState, mirrors, names,
+    BrokerState, Change, FACTOR_MARK, Image, MetadataCommand, MetadataResult, QuotaSetting,
+    TopicSpec, TopicState, mirrors, names,
 };
 
 /// Partitions of all topics together; bounds the image (about 200 bytes each) and its snapshot.
@@ -103,6 +106,7 @@ impl Step {
                 };
                 self.register(endpoint, *incarnation, CleanStop::from(*is_clean))
             }
+            MetadataCommand::Replica(command) => self.run_replica(command),
             MetadataCommand::CreateTopics(specs) => self.each(specs, Self::create),
             MetadataCommand::CreateOwnedTopics(owner, specs) => {
                 self.each(specs, |step, spec| step.create_for(owner, spec))
@@ -165,20 +169,19 @@ impl Step {
     ) -> MetadataResult {
         let id = endpoint.id;
         let known = self.image.brokers.get(&id);
+        if known.is_some_and(|broker| broker.profile.is_some()) {
+            let refused = format!("broker {id} is part of a cluster and must attest its disk");
+            return MetadataResult::Each(vec![Err(MetadataError::InvalidRequest(refused))]);
+        }
         let is_same_process = known.is_some_and(|broker| broker.incarnation == incarnation);
         if known.is_none() && self.image.brokers.size() >= BROKERS_MAX {
             let refused = format!("the cluster has {BROKERS_MAX} brokers");
             return MetadataResult::Each(vec![Err(MetadataError::LimitReached(refused))]);
         }
         let registered_at = self.image.index;
-        self.image.brokers.insert_mut(
-            id,
-            BrokerState {
-                endpoint,
-                incarnation,
-                registered_at,
-            },
-        );
+        self.image
+            .brokers
+            .insert_mut(id, BrokerState::alone(endpoint, incarnation, registered_at));
         debug_assert!(
             self.image.brokers.size() <= BROKERS_MAX,
             "the brokers are bounded"
@@ -211,13 +214,11 @@ impl Step {
             .collect();
         for topic in led {
             let mut topic = TopicState::clone(&topic);
-            for state in topic
-                .partitions
-                .iter_mut()
-                .filter(|state| state.leader == Some(broker))
-            {
-                state.leader_epoch = bumped(state.leader_epoch);
-            }
+            topic.change_each(|state| {
+                if state.leader == Some(broker) {
+                    state.raise_epoch(next_epoch(state.leader_epoch));
+                }
+            });
             self.changes.push(Change::EpochsChanged(topic.id));
             self.image.put_topic(topic);
         }
@@ -233,17 +234,14 @@ impl Step {
             !self.image.is_deleted(spec.id),
             "a deleted id is never reused"
         );
-        let topic = TopicState {
+        let mut topic = TopicState {
             name: spec.name.clone(),
             id: spec.id,
             is_internal: spec.is_internal,
-            partitions: spec
-                .assignment
-                .iter()
-                .map(|replicas| new_partition(replicas))
-                .collect(),
+            partitions: VectorSync::new_sync(),
             configs: spec.configs.iter().cloned().collect(),
         };
+        self.extend_topic(&mut topic, &spec.assignment);
         self.changes.push(Change::TopicCreated(topic.id));
         self.image.put_topic(topic);
         Ok(())
@@ -373,9 +371,7 @@ impl Step {
             self.image.check_partitions_of(&owner, added.len())?;
             self.image.owners.add(&owner, topic.id, added.len());
         }
-        topic
-            .partitions
-            .extend(added.iter().map(|replicas| new_partition(replicas)));
+        self.extend_topic(&mut topic, added);
         self.changes
             .push(Change::PartitionsAdded(topic.id, PartitionId::new(old)));
         self.image.put_topic(topic);
@@ -408,9 +404,11 @@ impl Step {
             .ok_or(MetadataError::UnknownTopic)?;
         let base = |key: &str| change::list_base(&self.image, key);
         let mut configs = change::changed(&topic.configs, wanted, base)?;
-        // Replacing all configs must not open a mirrored topic for writers.
-        if let Some(mark) = topic.configs.get(mirrors::MARK) {
-            configs.insert(mirrors::MARK.to_owned(), mark.clone());
+        // Replacing all configs must neither open a mirrored topic for writers nor forget a chosen factor.
+        for key in [mirrors::MARK, FACTOR_MARK] {
+            if let Some(mark) = topic.configs.get(key) {
+                configs.insert(key.to_owned(), mark.clone());
+            }
         }
         debug_assert!(
             topic.mirror().is_none() || configs.contains_key(mirrors::MARK),
@@ -423,8 +421,10 @@ impl Step {
             configs,
             ..TopicState::clone(topic)
         };
-        self.changes.push(Change::TopicConfigChanged(topic.id));
+        let id = topic.id;
+        self.changes.push(Change::TopicConfigChanged(id));
         self.image.put_topic(topic);
+        self.refresh_min_isr(id);
         Ok(())
     }
 
@@ -440,6 +440,7 @@ impl Step {
         if configs == *present {
             return Ok(());
         }
+        let has_other_min_isr = configs.get(MIN_ISR_KEY) != present.get(MIN_ISR_KEY);
         let is_new = !self.image.broker_configs.contains_key(&broker);
         if is_new && self.image.broker_configs.size() > BROKERS_MAX {
             return Err(MetadataError::LimitReached(
@@ -456,6 +457,11 @@ impl Step {
             "there is room for each broker and for the defaults"
         );
         self.changes.push(Change::BrokersChanged);
+        if has_other_min_isr {
+            for topic in self.image.clone().topics() {
+                self.refresh_min_isr(topic.id);
+            }
+        }
         Ok(())
     }
 
@@ -566,23 +572,4 @@ pub(super) fn check_partition_count(count: usize) -> Result<(), MetadataError> {
     Err(MetadataError::InvalidPartitions(format!(
         "{count} is not in 1..={most}"
     )))
-}
-
-fn new_partition(replicas: &[BrokerId]) -> PartitionState {
-    debug_assert!(!replicas.is_empty(), "the assignment was checked");
-    PartitionState {
-        replicas: replicas.to_vec(),
-        isr: replicas.to_vec(),
-        leader: replicas.first().copied(),
-        leader_epoch: LeaderEpoch::ZERO,
-    }
-}
-
-/// The next epoch; stays at the last one rather than stopping every broker that replays the entry.
-fn bumped(epoch: LeaderEpoch) -> LeaderEpoch {
-    if epoch.get() < i32::MAX.cast_unsigned() {
-        epoch.next()
-    } else {
-        epoch
-    }
 }

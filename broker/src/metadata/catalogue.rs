@@ -24,19 +24,19 @@ impl Catalogue for Image {
         let topics = self.by_name.range::<str, _>(behind);
         topics
             .take(count)
-            .map(|(_, topic)| topic_view(topic))
+            .map(|(_, topic)| topic_view(self, topic))
             .collect()
     }
 
     fn topic(&self, key: &TopicKey) -> Option<TopicView> {
-        self.resolve(key).map(|topic| topic_view(topic))
+        self.resolve(key).map(|topic| topic_view(self, topic))
     }
 
     fn mirrored(&self, mirror: &str) -> Vec<MirroredTopic> {
         let topics = self.topics().filter_map(|topic| {
             let (_, source) = topic.mirror().filter(|(name, _)| *name == mirror)?;
             Some(MirroredTopic {
-                view: topic_view(topic),
+                view: topic_view(self, topic),
                 source,
             })
         });

@@ -9,6 +9,7 @@
 mod access;
 pub mod command;
 mod quotas;
+pub(crate) mod replicas;
 pub mod snapshot;
 mod users;
 
@@ -38,12 +39,12 @@ const ELEMENTS_MAX: usize = 1_000_000;
 const _: () = assert!(limits::PARTITIONS_PER_TOPIC_MAX as usize * 16 <= COMMAND_BYTES_MAX);
 const _: () = assert!(limits::TOPIC_NAME_BYTES_MAX <= NAME_BYTES_MAX);
 
-fn put_list<T>(out: &mut Writer, items: &[T], mut one: impl FnMut(&mut Writer, &T)) {
+pub(crate) fn put_list<T>(out: &mut Writer, items: &[T], mut one: impl FnMut(&mut Writer, &T)) {
     out.count(items.len());
     items.iter().for_each(|item| one(out, item));
 }
 
-fn take_list<T>(
+pub(crate) fn take_list<T>(
     from: &mut Reader<'_>,
     bytes_each: usize,
     mut one: impl FnMut(&mut Reader<'_>) -> Result<T, DecodeError>,

@@ -12,27 +12,16 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use api::metadata::{BrokerEndpoint, ConfigResource, TopicKey};
-use model::ids::{BrokerId, MetaIndex, TopicId};
+use model::ids::{BrokerId, MetaIndex, ShardId, TopicId, TopicPartition};
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 
 use super::acls::AclTable;
 use super::owners::Owners;
-use super::{QuotaTable, TopicState, User, names};
+use super::{BrokerState, Fitness, PartitionState, QuotaTable, TopicState, User, names, shard_of};
 
 /// Ids of deleted topics that are remembered; the oldest is forgotten first. A forgotten id is
 /// "never known", so its orphaned data is kept rather than removed: the safe side.
 pub const TOMBSTONES_MAX: usize = 100_000;
-
-/// One registered broker.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BrokerState {
-    /// How clients reach it.
-    pub endpoint: BrokerEndpoint,
-    /// The process that registered.
-    pub incarnation: [u8; 16],
-    /// Index of the entry that registered it: the broker epoch.
-    pub registered_at: MetaIndex,
-}
 
 /// Config values by key.
 pub type ConfigMap = BTreeMap<String, String>;
@@ -154,9 +143,80 @@ impl Image {
             .map(String::as_str)
     }
 
-    /// Where clients reach the registered brokers, in id order.
+    /// The record of a partition.
+    #[must_use]
+    pub fn partition(&self, tp: TopicPartition) -> Option<&PartitionState> {
+        self.topic(tp.topic)?
+            .partitions
+            .get(tp.partition.get() as usize)
+    }
+
+    /// Every partition, in the order of topic ids.
+    pub fn partitions(&self) -> impl Iterator<Item = (TopicPartition, &PartitionState)> {
+        self.by_id.values().flat_map(|topic| topic.records())
+    }
+
+    /// Where clients reach the active brokers, in id order.
     pub fn brokers(&self) -> impl Iterator<Item = &BrokerEndpoint> {
-        self.brokers.values().map(|broker| &broker.endpoint)
+        let active = self.registrations().filter(|broker| broker.is_active());
+        active.map(|broker| &broker.endpoint)
+    }
+
+    /// Every registered broker, in id order.
+    pub fn registrations(&self) -> impl Iterator<Item = &BrokerState> {
+        self.brokers.values()
+    }
+
+    /// Whether a broker has registered as part of a cluster.
+    #[must_use]
+    pub fn is_clustered(&self) -> bool {
+        self.registrations().any(|broker| broker.profile.is_some())
+    }
+
+    /// Whether a broker is registered, and neither fenced nor stopped.
+    #[must_use]
+    pub fn is_active(&self, id: BrokerId) -> bool {
+        self.broker(id).is_some_and(BrokerState::is_active)
+    }
+
+    /// The core on which a broker of a cluster keeps a partition.
+    #[must_use]
+    pub fn core_of(&self, id: BrokerId, tp: TopicPartition) -> Option<ShardId> {
+        let cores = self.broker(id)?.profile.as_ref()?.cores;
+        debug_assert!(cores > 0, "the decoder refuses a broker without cores");
+        Some(shard_of(tp.topic, tp.partition, cores))
+    }
+
+    /// How well a broker can serve a partition.
+    #[must_use]
+    pub fn fitness(&self, id: BrokerId, tp: TopicPartition) -> Fitness {
+        match self.broker(id) {
+            None if self.is_clustered() => Fitness::Fenced,
+            Some(broker) if !broker.is_active() => Fitness::Fenced,
+            Some(broker)
+                if self
+                    .core_of(id, tp)
+                    .is_some_and(|core| broker.unfit.contains(&core)) =>
+            {
+                Fitness::Unfit
+            }
+            Some(_) | None => Fitness::Fit,
+        }
+    }
+
+    /// Whether a broker is active and its core for the partition works.
+    #[must_use]
+    pub fn is_fit(&self, id: BrokerId, tp: TopicPartition) -> bool {
+        self.fitness(id, tp) == Fitness::Fit
+    }
+
+    /// Whether a follower is in sync, fit and intact, so that it can replace a working leader.
+    #[must_use]
+    pub fn may_take_over(&self, id: BrokerId, tp: TopicPartition) -> bool {
+        self.is_fit(id, tp)
+            && self.partition(tp).is_some_and(|state| {
+                state.leader != Some(id) && state.isr.contains(&id) && !state.holed.contains(&id)
+            })
     }
 
     /// Ids of the registered brokers, ascending.
@@ -170,13 +230,13 @@ impl Image {
         self.brokers.get(&id)
     }
 
-    /// The broker that acts as controller towards clients: `own` if registered, else the lowest id.
+    /// The broker that acts as controller towards clients: `own` if active, else the lowest active id.
     /// Any broker can forward metadata changes, so the nearest one is the right one to name.
     #[must_use]
     pub fn controller(&self, own: BrokerId) -> BrokerId {
-        match self.brokers.contains_key(&own) {
+        match self.is_active(own) {
             true => own,
-            false => self.brokers.first().map_or(own, |(id, _)| *id),
+            false => self.brokers().next().map_or(own, |first| first.id),
         }
     }
 
@@ -291,6 +351,22 @@ impl Image {
             self.by_id.size() <= model::limits::TOPICS_MAX,
             "the caller checked the room for topics"
         );
+    }
+
+    /// Replaces the record of one partition, in logarithmic time.
+    pub(super) fn put_partition(&mut self, tp: TopicPartition, state: PartitionState) {
+        assert!(
+            self.partition(tp)
+                .is_some_and(|old| old.leader_epoch <= state.leader_epoch),
+            "the partition exists, and its leader epoch never falls"
+        );
+        if let Some(topic) = self.by_id.get_mut(&tp.topic) {
+            Arc::make_mut(topic)
+                .partitions
+                .set_mut(tp.partition.get() as usize, state);
+            self.by_name
+                .insert_mut(topic.name.clone(), Arc::clone(topic));
+        }
     }
 
     /// Removes a topic and remembers its id as deleted at `index`.

@@ -41,6 +41,7 @@ pub fn transactions_topic(image: &Image, config: &BrokerConfig) -> NewTopic {
 #[must_use]
 pub fn audit_topic() -> NewTopic {
     let mut topic = topic(AUDIT_TOPIC, 1);
+    topic.replication_factor = Some(1);
     topic.configs.retain(|(key, _)| key != "cleanup.policy");
     topic
 }
@@ -54,7 +55,7 @@ fn topic(name: &str, partitions: u32) -> NewTopic {
     NewTopic {
         name: name.to_owned(),
         partitions: Some(partitions),
-        replication_factor: Some(1),
+        replication_factor: None,
         assignment: Vec::new(),
         configs: CONFIGS.into_iter().map(pair).collect(),
     }

@@ -41,22 +41,20 @@ impl TopicState {
             self.mirror().is_some(),
             "only a mirrored topic follows foreign epochs"
         );
-        for state in &mut self.partitions {
-            state.leader_epoch = state.leader_epoch.max(epoch);
-        }
+        self.change_each(|state| state.raise_epoch(epoch));
     }
 
     pub(super) fn release(&mut self) {
         let mark = self.configs.remove(MARK);
         assert!(mark.is_some(), "only a mirrored topic is released");
-        for state in &mut self.partitions {
+        self.change_each(|state| {
             let next = (state.leader_epoch.get() / TERM_EPOCHS + 1).saturating_mul(TERM_EPOCHS);
             debug_assert!(
                 next > state.leader_epoch.get(),
                 "a release starts a later term"
             );
-            state.leader_epoch = LeaderEpoch::new(next.min(i32::MAX.cast_unsigned()));
-        }
+            state.raise_epoch(LeaderEpoch::new(next.min(i32::MAX.cast_unsigned())));
+        });
     }
 }
 
@@ -110,6 +108,8 @@ pub fn plan_mirror(
                 source
             };
             let mut spec = plan_create(image, config, &topic, id)?;
+            // The mirror places its batches on this broker. The topic grows after its release.
+            spec.assignment.fill(vec![config.broker]);
             debug_assert!(
                 spec.configs.iter().all(|(key, _)| key != MARK),
                 "no request sets the mark"

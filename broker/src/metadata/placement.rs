@@ -5,7 +5,9 @@
 //! Invariants: depends on nothing but its arguments; replicas of a partition are distinct.
 //! Source: docs/design/metadata.md#life-cycle (placement), docs/design/kafka.md#configs.
 
-use model::ids::{BrokerId, TopicId};
+use model::ids::{BrokerId, TopicId, TopicPartition};
+
+use super::{Image, PartitionState};
 
 /// The partitions to place, and their replication factor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +22,36 @@ pub struct Spread {
     pub replicas: u16,
 }
 
-/// Round robin over `brokers`, starting at a broker that the topic id decides.
+/// Places replicas on active brokers, and on fenced ones only if the active ones are too few.
+pub(super) fn place(image: &Image, spread: Spread) -> Vec<Vec<BrokerId>> {
+    let (active, fenced): (Vec<_>, Vec<_>) =
+        image.broker_ids().partition(|id| image.is_active(*id));
+    debug_assert!(
+        !active.is_empty(),
+        "the caller checked that a broker is active"
+    );
+    let replicas = spread
+        .replicas
+        .min(u16::try_from(active.len()).unwrap_or(u16::MAX));
+    let mut assignment = assign(&active, Spread { replicas, ..spread });
+    if replicas < spread.replicas {
+        let rest = assign(
+            &fenced,
+            Spread {
+                replicas: spread.replicas - replicas,
+                ..spread
+            },
+        );
+        assignment
+            .iter_mut()
+            .zip(rest)
+            .for_each(|(replicas, rest)| replicas.extend(rest));
+    }
+    assignment
+}
+
+/// Round robin over `brokers`, starting at a broker that the topic id decides. The followers shift from round to
+/// round, so that all other brokers share the partitions of a broker that fails.
 ///
 /// # Panics
 /// If there are fewer brokers than replicas: the caller checked.
@@ -29,21 +60,35 @@ pub fn assign(brokers: &[BrokerId], spread: Spread) -> Vec<Vec<BrokerId>> {
     let wanted = usize::from(spread.replicas);
     assert!(wanted <= brokers.len(), "fewer brokers than replicas");
     debug_assert!(wanted > 0, "a partition gets a replica");
-    let start = spread
-        .topic
-        .as_bytes()
-        .iter()
-        .fold(0_usize, |sum, byte| sum + usize::from(*byte));
     (spread.first..spread.first.saturating_add(spread.count))
         .map(|partition| {
-            let lead = start.wrapping_add(partition as usize);
-            (0..wanted)
-                .filter_map(|step| {
-                    brokers
-                        .get(lead.wrapping_add(step) % brokers.len())
-                        .copied()
-                })
+            let turn = start(spread.topic) + partition as usize;
+            let round = turn / brokers.len();
+            let followers = (0..wanted - 1).map(|rank| 1 + (round + rank) % (brokers.len() - 1));
+            let steps = std::iter::once(0).chain(followers);
+            steps
+                .map(|step| brokers[(turn + step) % brokers.len()])
                 .collect()
         })
         .collect()
+}
+
+/// The broker that gets the next replica of a growing partition.
+#[must_use]
+pub fn next_replica(image: &Image, tp: TopicPartition, state: &PartitionState) -> Option<BrokerId> {
+    let is_free = |id: &BrokerId| image.is_fit(*id, tp) && !state.replicas.contains(id);
+    let free: Vec<BrokerId> = image.broker_ids().filter(is_free).collect();
+    let turn = start(tp.topic) + tp.partition.get() as usize;
+    free.get(turn.checked_rem(free.len())?).copied()
+}
+
+/// The position of an added replica among `replicas` others. It varies, because the first follower inherits the lead.
+pub(super) fn follower_rank(tp: TopicPartition, replicas: usize) -> usize {
+    debug_assert!(replicas > 0, "the preferred replica stays first");
+    // Halved, or it would undo the alternation of `next_replica` between two brokers.
+    1 + (start(tp.topic) + tp.partition.get() as usize) / 2 % replicas
+}
+
+fn start(topic: TopicId) -> usize {
+    topic.as_bytes().iter().map(|byte| usize::from(*byte)).sum()
 }

@@ -21,7 +21,8 @@ use super::configs::describe::topic_entries;
 use super::configs::topic_key;
 use super::configs::value::Lookup;
 use super::image::ConfigMap;
-use super::placement::{Spread, assign};
+use super::placement::{Spread, place};
+use super::strength::{FACTOR_DEFAULT, FACTOR_MARK};
 use super::{Image, TopicSpec, names, settings};
 use crate::config::BrokerConfig;
 
@@ -60,7 +61,7 @@ fn plan_one(
     if let Some(other) = image.colliding_topic(&topic.name) {
         return Err(collision(&topic.name, other));
     }
-    let configs = checked_configs(image, config, &topic.configs)?;
+    let mut configs = checked_configs(image, config, &topic.configs)?;
     room.check_topic()?;
     let assignment = match topic.assignment.is_empty() {
         true => automatic(lookup, room, topic, id)?,
@@ -76,6 +77,11 @@ fn plan_one(
     room.topics -= 1;
     room.partitions -= assignment.len() as u64;
     let is_internal = names::is_internal(&topic.name);
+    let chosen = match topic.assignment.first() {
+        Some((_, replicas)) => Some(replicas.len()),
+        None => chosen_factor(topic, config).map(usize::from),
+    };
+    configs.extend(chosen.map(|factor| (FACTOR_MARK.to_owned(), factor.to_string())));
     Ok(TopicSpec {
         name: topic.name.clone(),
         id,
@@ -252,16 +258,16 @@ fn plan_added(
         .first()
         .map_or(1, |state| state.replicas.len());
     if manual.is_empty() {
-        let brokers: Vec<BrokerId> = image.broker_ids().collect();
-        let replicas = u16::try_from(width.min(brokers.len())).unwrap_or(u16::MAX);
-        check_brokers(&brokers)?;
+        let brokers = image.broker_ids().count();
+        let replicas = u16::try_from(width.min(brokers)).unwrap_or(u16::MAX);
+        check_brokers(image)?;
         let spread = Spread {
             topic: topic.id,
             first: old,
             count,
             replicas,
         };
-        return Ok((name.clone(), assign(&brokers, spread), old));
+        return Ok((name.clone(), place(image, spread), old));
     }
     if manual.len() != count as usize {
         let what = format!("{} assignments for {count} new partitions", manual.len());
@@ -285,15 +291,14 @@ fn automatic(
     let count = topic.partitions.unwrap_or(config.partitions_default);
     check_partition_count(count as usize)?;
     room.check_partitions(count as usize)?;
-    let brokers: Vec<BrokerId> = image.broker_ids().collect();
-    check_brokers(&brokers)?;
-    let wanted = topic
-        .replication_factor
-        .unwrap_or(config.replication_factor_default);
-    let replicas = replication_factor(wanted, brokers.len(), config)?;
+    let brokers = image.broker_ids().count();
+    check_brokers(image)?;
+    let automatic = FACTOR_DEFAULT.min(u16::try_from(brokers).unwrap_or(u16::MAX));
+    let wanted = chosen_factor(topic, config).unwrap_or(automatic);
+    let replicas = replication_factor(wanted, brokers, config)?;
     debug_assert!(replicas <= wanted, "clamping never adds replicas");
-    Ok(assign(
-        &brokers,
+    Ok(place(
+        image,
         Spread {
             topic: id,
             first: 0,
@@ -301,6 +306,14 @@ fn automatic(
             replicas,
         },
     ))
+}
+
+/// The broker's default does not reach internal topics: the first broker creates them alone.
+fn chosen_factor(topic: &NewTopic, config: &BrokerConfig) -> Option<u16> {
+    let default = config
+        .replication_factor_default
+        .filter(|_| !names::is_internal(&topic.name));
+    topic.replication_factor.or(default)
 }
 
 fn replication_factor(
@@ -368,9 +381,9 @@ fn check_manual(
     }
 }
 
-fn check_brokers(brokers: &[BrokerId]) -> Result<(), MetadataError> {
-    if brokers.is_empty() {
-        let what = "no broker is registered yet".to_owned();
+fn check_brokers(image: &Image) -> Result<(), MetadataError> {
+    if image.brokers().next().is_none() {
+        let what = "no broker is active yet".to_owned();
         return Err(MetadataError::InvalidReplicationFactor(what));
     }
     Ok(())

@@ -8,10 +8,10 @@
 use std::collections::BTreeSet;
 
 use api::audit::AUDIT_TOPIC;
-use model::ids::TopicId;
+use model::ids::{BrokerId, TopicId};
 use model::offset::LeaderEpoch;
 
-use super::{Image, TopicState, mirrors};
+use super::{BrokerState, Image, PartitionState, TopicState, mirrors};
 
 /// Producer ids that are skipped at least: more than a node hands out between a backup and its loss.
 const PRODUCER_IDS_SKIPPED_MIN: u64 = 1 << 32;
@@ -22,6 +22,8 @@ const EPOCH_STEP: u32 = 1 << 16;
 /// The choices of one restore.
 #[derive(Clone, Debug)]
 pub struct Restoring {
+    /// The restored node. It starts alone, also if it was part of a cluster.
+    pub broker: BrokerId,
     /// The topics that are restored.
     pub topics: BTreeSet<TopicId>,
     /// Whether they get unlimited retention.
@@ -39,6 +41,20 @@ impl Image {
             match restoring.topics.contains(&topic.id) {
                 true => image.put_topic(restored_topic(topic, restoring)),
                 false => image.remove_topic(topic, self.index),
+            }
+        }
+        for saved in self.registrations() {
+            if saved.id() == restoring.broker {
+                let mut own = BrokerState::alone(
+                    saved.endpoint.clone(),
+                    saved.incarnation,
+                    saved.registered_at,
+                );
+                own.endpoint.listeners.clear();
+                image.brokers.insert_mut(saved.id(), own);
+            } else {
+                image.brokers.remove_mut(&saved.id());
+                image.audit_heads.remove_mut(&saved.id());
             }
         }
         // A topic that is left out was not deleted: a mirror may bring it back under its id.
@@ -65,14 +81,17 @@ fn restored_topic(saved: &TopicState, restoring: &Restoring) -> TopicState {
     let mut topic = saved.clone();
     // A backup has no mirrors, so nothing else would open the topic for writers.
     topic.configs.remove(mirrors::MARK);
-    for partition in &mut topic.partitions {
+    topic.change_each(|partition| {
         let next = (partition.leader_epoch.get() + 1).next_multiple_of(EPOCH_STEP);
         debug_assert!(
             next > partition.leader_epoch.get(),
             "a restore starts a later term"
         );
-        partition.leader_epoch = LeaderEpoch::new(next.min(i32::MAX.cast_unsigned()));
-    }
+        *partition = PartitionState {
+            leader_epoch: LeaderEpoch::new(next.min(i32::MAX.cast_unsigned())),
+            ..PartitionState::new(vec![restoring.broker])
+        };
+    });
     if restoring.lifts_retention && !topic.is_internal {
         for key in ["retention.ms", "retention.bytes"] {
             topic.configs.insert(key.to_owned(), "-1".to_owned());

@@ -18,7 +18,12 @@ pub fn metadata_view(image: &Image, config: &BrokerConfig, filter: &TopicFilter)
     let topics = match filter {
         TopicFilter::All => image
             .topics()
-            .map(|topic| (TopicKey::Name(topic.name.clone()), Ok(topic_view(topic))))
+            .map(|topic| {
+                (
+                    TopicKey::Name(topic.name.clone()),
+                    Ok(topic_view(image, topic)),
+                )
+            })
             .collect(),
         TopicFilter::These(keys) => keys
             .iter()
@@ -35,7 +40,7 @@ pub fn metadata_view(image: &Image, config: &BrokerConfig, filter: &TopicFilter)
 
 /// One topic as clients see it.
 #[must_use]
-pub fn topic_view(topic: &TopicState) -> TopicView {
+pub fn topic_view(image: &Image, topic: &TopicState) -> TopicView {
     let partitions = (0_u32..)
         .zip(&topic.partitions)
         .map(|(index, state)| PartitionView {
@@ -44,9 +49,14 @@ pub fn topic_view(topic: &TopicState) -> TopicView {
             leader_epoch: state.leader_epoch,
             replicas: state.replicas.clone(),
             isr: state.isr.clone(),
-            elr: Vec::new(),
-            offline: Vec::new(),
-            adding: Vec::new(),
+            elr: state.elr.clone(),
+            offline: state
+                .replicas
+                .iter()
+                .copied()
+                .filter(|id| !image.is_active(*id))
+                .collect(),
+            adding: state.adding.clone(),
         })
         .collect();
     TopicView {
@@ -59,7 +69,7 @@ pub fn topic_view(topic: &TopicState) -> TopicView {
 
 fn describe_topic(image: &Image, key: &TopicKey) -> Result<TopicView, MetadataError> {
     match image.resolve(key) {
-        Some(topic) => Ok(topic_view(topic)),
+        Some(topic) => Ok(topic_view(image, topic)),
         None => Err(missing(key)),
     }
 }

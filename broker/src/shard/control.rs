@@ -27,6 +27,7 @@ impl Shard {
             }
             CoreMessage::Proposed { id, result } => self.handle_proposed(now, id, result),
             CoreMessage::Quorum { id, view } => self.handle_quorum(id, view),
+            CoreMessage::Notice(_) => {}
             CoreMessage::Shutdown => self.handle_shutdown(now),
         }
     }

@@ -91,7 +91,8 @@ impl Shard {
                 Change::QuotasChanged => self.quotas.replace(image.quotas().clone()),
                 // Logins read the image directly.
                 Change::UsersChanged => {}
-                Change::BrokersChanged => {
+                Change::Partition(_) | Change::Registration(_) => {}
+                Change::BrokersChanged | Change::Everything => {
                     self.limit_compaction();
                     for topic in image.topics() {
                         self.sync_topic(now, topic);

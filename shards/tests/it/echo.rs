@@ -318,7 +318,9 @@ impl shards::Machine for EchoMachine {
                 self.outputs.push_back(Output::Applied(index));
             }
             Input::Control(CoreMessage::Shutdown) => self.outputs.push_back(Output::Stopped),
-            Input::Control(CoreMessage::Proposed { .. } | CoreMessage::Quorum { .. })
+            Input::Control(
+                CoreMessage::Proposed { .. } | CoreMessage::Quorum { .. } | CoreMessage::Notice(_),
+            )
             | Input::Answered { .. }
             | Input::Timeout
             | Input::Peer(_)

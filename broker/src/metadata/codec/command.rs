@@ -14,6 +14,7 @@ use model::wire::{DecodeError, Reader, RecordKind, Writer};
 use super::super::configs::check::VALUE_BYTES_MAX;
 use super::super::{MetadataCommand, TopicSpec};
 use super::access::{put_acl, take_acl, take_head, take_owner};
+use super::replicas::{self, take_epoch};
 use super::users::{put_token, put_user_change, take_name, take_token, take_user_change};
 use super::{
     COMMAND_BYTES_MAX, NAME_BYTES_MAX, put_brokers, put_configs, put_list, put_topic_id, quotas,
@@ -147,7 +148,10 @@ pub fn decode_command(bytes: &[u8]) -> Result<Option<MetadataCommand>, DecodeErr
         ADOPT_TOPIC => MetadataCommand::AdoptTopic(Box::new(take_spec(body)?), body.u32()?),
         RAISE_EPOCH => MetadataCommand::RaiseEpoch(take_topic_id(body)?, take_epoch(body)?),
         RELEASE_TOPICS => MetadataCommand::ReleaseTopics(take_list(body, 16, take_topic_id)?),
-        RecordKind { .. } => return record.skip().map(|()| None),
+        kind => match replicas::take_command(kind, body)? {
+            Some(command) => MetadataCommand::Replica(command),
+            None => return record.skip().map(|()| None),
+        },
     };
     body.end()?;
     Ok(Some(command))
@@ -170,6 +174,7 @@ fn put_command(out: &mut Writer, command: &MetadataCommand) {
             out.optional_text(rack.as_deref());
             out.flag(*is_clean);
         }),
+        MetadataCommand::Replica(command) => replicas::put_command(out, command),
         MetadataCommand::CreateTopics(specs) => {
             out.record(CREATE_TOPICS, |out| put_list(out, specs, put_spec));
         }
@@ -235,14 +240,6 @@ fn put_raise(out: &mut Writer, id: &TopicId, epoch: LeaderEpoch) {
         put_topic_id(out, id);
         out.u32(epoch.get());
     });
-}
-
-fn take_epoch(from: &mut Reader<'_>) -> Result<LeaderEpoch, DecodeError> {
-    let value = from.u32()?;
-    LeaderEpoch::from_wire(value.cast_signed()).ok_or(DecodeError::Illegal {
-        what: "leader epoch",
-        value: value.into(),
-    })
 }
 
 fn take_register(from: &mut Reader<'_>) -> Result<MetadataCommand, DecodeError> {

@@ -7,7 +7,6 @@
 
 use std::collections::BTreeMap;
 
-use api::metadata::BrokerEndpoint;
 use bytes::Bytes;
 use model::ids::{BrokerId, MetaIndex, TopicId};
 use model::limits;
@@ -17,12 +16,12 @@ use model::wire::{DecodeError, Reader, RecordKind, Writer};
 use super::super::apply::{
     BROKERS_MAX, GROUPS_CONFIGURED_MAX, PARTITIONS_MAX, SUBSCRIPTIONS_MAX, check_assignment,
 };
-use super::super::image::{BrokerState, TOMBSTONES_MAX};
-use super::super::{Image, PartitionState, TopicState, names};
+use super::super::image::TOMBSTONES_MAX;
+use super::super::{BrokerState, Image, PartitionState, TopicState, names};
 use super::users::{put_token, put_user, take_token, take_user};
 use super::{
-    NAME_BYTES_MAX, access, put_brokers, put_configs, put_list, put_topic_id, quotas, take_brokers,
-    take_configs, take_list, take_topic_id,
+    NAME_BYTES_MAX, access, put_brokers, put_configs, put_list, put_topic_id, quotas, replicas,
+    take_brokers, take_configs, take_list, take_topic_id,
 };
 
 const HEADER: RecordKind = RecordKind {
@@ -130,11 +129,8 @@ pub fn encode_image(image: &Image) -> Bytes {
         out.record(TOPIC, |out| put_topic(out, topic));
         records += 1;
     }
-    let tombstones: Vec<(MetaIndex, TopicId)> = image.tombstone_order.iter().copied().collect();
-    for chunk in tombstones.chunks(TOMBSTONES_PER_RECORD) {
-        out.record(TOMBSTONES, |out| put_list(out, chunk, put_tombstone));
-        records += 1;
-    }
+    records += replicas::put_records(&mut out, image);
+    records += put_tombstones(&mut out, image);
     records += access::put_records(&mut out, image);
     for setting in image.quotas.settings() {
         debug_assert!(!setting.values.is_empty(), "a stored entity has a quota");
@@ -146,6 +142,15 @@ pub fn encode_image(image: &Image) -> Bytes {
         out.u64(records);
     });
     out.into_bytes()
+}
+
+/// Returns the number of records.
+fn put_tombstones(out: &mut Writer, image: &Image) -> u64 {
+    let tombstones: Vec<(MetaIndex, TopicId)> = image.tombstone_order.iter().copied().collect();
+    for chunk in tombstones.chunks(TOMBSTONES_PER_RECORD) {
+        out.record(TOMBSTONES, |out| put_list(out, chunk, put_tombstone));
+    }
+    tombstones.len().div_ceil(TOMBSTONES_PER_RECORD) as u64
 }
 
 /// Writes users before their tokens; returns the number of records.
@@ -206,6 +211,8 @@ pub fn decode_image(bytes: &[u8]) -> Result<Image, DecodeError> {
             BROKER_CONFIG => take_broker_config(&mut record.body, &mut image)?,
             NAMED_CONFIG => take_named_config(&mut record.body, &mut image)?,
             TOPIC => take_topic(&mut record.body, &mut image)?,
+            replicas::PROFILE => replicas::take_profile_record(&mut record.body, &mut image)?,
+            replicas::PARTITION => replicas::take_partition_record(&mut record.body, &mut image)?,
             access::ACL => access::take_acl_record(&mut record.body, &mut image)?,
             access::OWNER => access::take_owner_record(&mut record.body, &mut image)?,
             access::AUDIT_HEAD => access::take_head_record(&mut record.body, &mut image)?,
@@ -238,36 +245,22 @@ fn take_header(from: &mut Reader<'_>, image: &mut Image) -> Result<(), DecodeErr
 }
 
 fn put_broker(out: &mut Writer, broker: &BrokerState) {
-    out.u32(broker.endpoint.id.get());
-    out.text(&broker.endpoint.host);
-    out.u16(broker.endpoint.port);
-    out.optional_text(broker.endpoint.rack.as_deref());
+    replicas::put_endpoint(out, &broker.endpoint);
     out.raw(&broker.incarnation);
     out.u64(broker.registered_at.get());
 }
 
 fn take_broker(from: &mut Reader<'_>, image: &mut Image) -> Result<(), DecodeError> {
-    let id = BrokerId::new(from.u32()?);
-    let endpoint = BrokerEndpoint {
-        id,
-        host: from.text(NAME_BYTES_MAX)?.to_owned(),
-        port: from.u16()?,
-        rack: from.optional_text(NAME_BYTES_MAX)?.map(str::to_owned),
-        listeners: Vec::new(),
-    };
+    let endpoint = replicas::take_endpoint(from)?;
+    let id = endpoint.id;
     let incarnation = from.array()?;
     let registered_at = MetaIndex::new(from.u64()?);
     if image.brokers.contains_key(&id) || image.brokers.size() >= BROKERS_MAX {
         return Err(illegal("broker", u64::from(id.get())));
     }
-    image.brokers.insert_mut(
-        id,
-        BrokerState {
-            endpoint,
-            incarnation,
-            registered_at,
-        },
-    );
+    image
+        .brokers
+        .insert_mut(id, BrokerState::alone(endpoint, incarnation, registered_at));
     Ok(())
 }
 
@@ -309,7 +302,8 @@ fn put_topic(out: &mut Writer, topic: &TopicState) {
     out.text(&topic.name);
     out.flag(topic.is_internal);
     put_configs(out, topic.configs.iter());
-    put_list(out, &topic.partitions, |out, state| {
+    out.count(topic.partitions.len());
+    for state in &topic.partitions {
         put_brokers(out, &state.replicas);
         put_brokers(out, &state.isr);
         out.flag(state.leader.is_some());
@@ -319,7 +313,7 @@ fn put_topic(out: &mut Writer, topic: &TopicState) {
             "the decoder accepts the epoch"
         );
         out.u32(state.leader_epoch.get());
-    });
+    }
 }
 
 fn take_topic(from: &mut Reader<'_>, image: &mut Image) -> Result<(), DecodeError> {
@@ -327,7 +321,7 @@ fn take_topic(from: &mut Reader<'_>, image: &mut Image) -> Result<(), DecodeErro
     let name = from.text(limits::TOPIC_NAME_BYTES_MAX)?.to_owned();
     let is_internal = from.flag()?;
     let configs = take_configs(from)?.into_iter().collect();
-    let partitions = take_list(from, 17, take_partition)?;
+    let partitions = take_list(from, 17, take_partition)?.into_iter().collect();
     let topic = TopicState {
         name,
         id,
@@ -351,10 +345,10 @@ fn take_partition(from: &mut Reader<'_>) -> Result<PartitionState, DecodeError> 
     }
     let leader_epoch = LeaderEpoch::new(epoch);
     Ok(PartitionState {
-        replicas,
         isr,
         leader: is_led.then_some(leader),
         leader_epoch,
+        ..PartitionState::new(replicas)
     })
 }
 
@@ -375,7 +369,8 @@ fn check_topic(image: &Image, topic: &TopicState) -> Result<(), DecodeError> {
         && image.colliding_topic(&topic.name).is_none()
         && image.topic_count() < limits::TOPICS_MAX
         && partitions <= PARTITIONS_MAX
-        && check_assignment(&assignment).is_ok();
+        && check_assignment(&assignment).is_ok()
+        && topic.partitions.iter().all(PartitionState::is_consistent);
     if is_legal {
         Ok(())
     } else {

@@ -98,7 +98,7 @@ pub fn field(config: &BrokerConfig, name: &str) -> Option<std::string::String> {
         }
         "auto.create.topics.enable" => config.auto_create_topics.to_string(),
         "broker.id" | "node.id" => config.broker.to_string(),
-        "default.replication.factor" => config.replication_factor_default.to_string(),
+        "default.replication.factor" => config.replication_factor_default?.to_string(),
         "group.consumer.heartbeat.interval.ms" | "group.streams.heartbeat.interval.ms" => {
             config.group_consumer_heartbeat_interval_ms.to_string()
         }

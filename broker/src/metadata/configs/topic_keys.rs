@@ -88,7 +88,7 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::topic("min.compaction.lag.ms", Long, "0", "Shortest time a record of a compacted topic stays uncompacted, milliseconds.")
         .checked(Check::long_from(0))
         .defaults_from(&[Synonym::same("log.cleaner.min.compaction.lag.ms")]),
-    KeyDef::topic("min.insync.replicas", Int, "1", "Replicas that must have a record before acks=all is answered. Without effect until partitions are replicated: every record has one replica.")
+    KeyDef::topic("min.insync.replicas", Int, "1", "Replicas that must have a record before acks=all is answered. The default is 2 in a cluster. A partition never needs more than it has replicas.")
         .checked(Check::int_from(1)).stored()
         .defaults_from(&[Synonym::same("min.insync.replicas")]),
     KeyDef::topic("preallocate", Boolean, "false", "Whether segment files are preallocated. Without effect: they always are.").stored()

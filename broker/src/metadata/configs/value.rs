@@ -110,7 +110,7 @@ impl Lookup<'_> {
             Some(last) => {
                 add(
                     last.name,
-                    last.default_of(def),
+                    self.cluster_default(last.name).or(last.default_of(def)),
                     last.factor,
                     ConfigSource::Default,
                 );
@@ -158,7 +158,8 @@ impl Lookup<'_> {
                 ConfigSource::StaticBroker,
             ),
         }
-        add(def.default.map(str::to_owned), ConfigSource::Default);
+        let default = self.cluster_default(def.name).or(def.default);
+        add(default.map(str::to_owned), ConfigSource::Default);
         found
     }
 
@@ -168,6 +169,25 @@ impl Lookup<'_> {
         self.topic_candidates(def, overrides)
             .first()
             .map_or_else(String::new, Candidate::scaled)
+    }
+
+    /// The defaults that follow the number of brokers.
+    fn cluster_default(&self, name: &str) -> Option<&'static str> {
+        let is_factor = matches!(
+            name,
+            "default.replication.factor"
+                | "offsets.topic.replication.factor"
+                | "transaction.state.log.replication.factor"
+        );
+        let is_minimum = matches!(
+            name,
+            "min.insync.replicas" | "transaction.state.log.min.isr"
+        );
+        match self.image.brokers.size() {
+            3.. if is_factor => Some("3"),
+            2.. if is_factor || is_minimum => Some("2"),
+            _ => None,
+        }
     }
 
     /// The advertised address as registered. The configuration may leave it to be detected.

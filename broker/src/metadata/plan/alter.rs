@@ -19,6 +19,7 @@ use super::super::configs::{
     KeyDef, Mutability, broker_key, change, group_keys, telemetry_keys, topic_key,
 };
 use super::super::image::{ConfigMap, NOTHING};
+use super::super::strength::MIN_ISR_KEY;
 use super::super::{Image, view};
 use crate::config::BrokerConfig;
 
@@ -238,6 +239,12 @@ fn plan_broker(
         let def = broker_key(key)
             .ok_or_else(|| MetadataError::InvalidConfig(format!("unknown broker config {key}")))?;
         check_op(&def, *op, value.as_deref())?;
+        if broker.is_some() && key == MIN_ISR_KEY {
+            let what = format!(
+                "{key} cannot differ between brokers: set it for a topic or for all brokers"
+            );
+            return Err(MetadataError::InvalidConfig(what));
+        }
         if def.mutability == Mutability::ReadOnly {
             let what = format!("broker config {key} cannot be changed while the broker runs");
             return Err(MetadataError::InvalidConfig(what));
