@@ -10,6 +10,7 @@
 pub mod admission;
 pub mod audit;
 pub mod config;
+pub mod controller;
 pub mod coordinator;
 pub mod deadlines;
 pub mod group;

@@ -1,0 +1,284 @@
+//! Elections that compare logs.
+//!
+//! Owns: collecting log summaries for partitions without a leader, and the choice among them.
+//! Never: accepts a loss on its own, except for a topic in memory.
+//! Invariants: a summary counts only for the process that gave it and the record for which it was requested.
+//! Source: docs/design/controller.md#elections, KIP-966.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::ids::{BrokerId, TopicPartition};
+use model::offset::Offset;
+use model::time::Instant;
+
+use super::context::Context;
+use super::message::{Message, Summaries};
+use super::{Action, Note, RETRY_INTERVAL};
+use crate::metadata::{
+    Damage, Election, ElectionKind, Image, PartitionState, REQUESTS_MAX, ReplicaCommand,
+};
+use crate::ports::ReplicaLog;
+
+/// How long an election waits for an absent candidate, whose log may be the only complete one.
+pub const ABSENCE_MAX: Duration = Duration::from_secs(10);
+
+/// The summaries of one partition.
+#[derive(Debug)]
+struct Ballot {
+    partition_epoch: u32,
+    /// When the first candidate was active.
+    opened: Instant,
+    /// Answers to earlier tickets describe an earlier state.
+    ticket_min: u64,
+    logs: Vec<ReplicaLog>,
+    /// The ballot was counted, and is repeated at this time if the partition still has no leader.
+    repeat_at: Instant,
+    has_warned: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Elections {
+    ballots: BTreeMap<TopicPartition, Ballot>,
+}
+
+/// The replica with the longest log among `candidates`. An intact one wins a tie, and then the preferred one.
+#[must_use]
+pub fn longest<'a>(
+    state: &PartitionState,
+    logs: &'a [ReplicaLog],
+    candidates: &[BrokerId],
+) -> Option<&'a ReplicaLog> {
+    debug_assert!(
+        candidates.iter().all(|one| state.replicas.contains(one)),
+        "candidates are replicas"
+    );
+    logs.iter()
+        .filter(|one| candidates.contains(&one.broker))
+        .max_by_key(|one| {
+            let rank = state
+                .replicas
+                .iter()
+                .position(|replica| *replica == one.broker);
+            // The floor comes first, because a log that retention has emptied has no last epoch.
+            let is_complete = !is_below_a_floor(state, logs, one);
+            (
+                is_complete,
+                one.log.last_epoch,
+                one.log.end,
+                one.log.damage.is_none(),
+                Reverse(rank),
+            )
+        })
+}
+
+/// The offset below which a replica knows all records to be committed.
+#[must_use]
+pub fn committed(state: &PartitionState, logs: &[ReplicaLog]) -> Offset {
+    // A floor from before an unclean election may cover records that were given up.
+    let valid = logs
+        .iter()
+        .filter(|one| one.log.last_epoch >= state.unclean_since);
+    valid.map(|one| one.log.floor).max().unwrap_or_default()
+}
+
+fn is_below_a_floor(state: &PartitionState, logs: &[ReplicaLog], one: &ReplicaLog) -> bool {
+    one.log.end < committed(state, logs)
+}
+
+impl Elections {
+    /// Opens a ballot for each partition that needs one, and closes the others.
+    pub(super) fn scan(&mut self, context: &mut Context) {
+        let mut old = std::mem::take(&mut self.ballots);
+        let ticket_min = context.next_ticket();
+        let image = &context.image;
+        for (tp, state) in image
+            .partitions()
+            .filter(|(tp, state)| needs_ballot(image, *tp, state))
+        {
+            let ballot = match old.remove(&tp) {
+                Some(ballot) if ballot.partition_epoch == state.partition_epoch => ballot,
+                Some(_) | None => Ballot {
+                    partition_epoch: state.partition_epoch,
+                    opened: context.now,
+                    ticket_min,
+                    logs: Vec::new(),
+                    repeat_at: context.now,
+                    has_warned: false,
+                },
+            };
+            self.ballots.insert(tp, ballot);
+        }
+    }
+
+    /// Counts the ballots that have waited long enough, and asks for the missing summaries.
+    pub(super) fn beat(&mut self, context: &mut Context) {
+        self.count(context, self.ballots.keys().copied().collect());
+        let mut missing: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
+        for (tp, ballot) in self
+            .ballots
+            .iter()
+            .filter(|(_, ballot)| ballot.repeat_at <= context.now)
+        {
+            let replicas = context
+                .image
+                .partition(*tp)
+                .into_iter()
+                .flat_map(|state| &state.replicas);
+            for broker in
+                replicas.filter(|one| context.image.is_active(**one) && !ballot.has(**one))
+            {
+                missing.entry(*broker).or_default().push(*tp);
+            }
+        }
+        for (broker, partitions) in missing {
+            for chunk in partitions.chunks(REQUESTS_MAX) {
+                let ticket = context.next_ticket();
+                context.send(broker, Message::Summarize(ticket, chunk.to_vec()));
+            }
+        }
+    }
+
+    pub(super) fn handle_summaries(
+        &mut self,
+        context: &mut Context,
+        broker: BrokerId,
+        summaries: &Summaries,
+    ) {
+        let ticket_end = context.next_ticket();
+        for log in &summaries.logs {
+            if let Some(ballot) = self.ballots.get_mut(&log.tp)
+                && (ballot.ticket_min..ticket_end).contains(&summaries.ticket)
+            {
+                ballot.logs.retain(|one| one.broker != broker);
+                ballot.logs.push(ReplicaLog {
+                    broker,
+                    epoch: summaries.epoch,
+                    log: *log,
+                });
+            }
+        }
+        self.count(context, summaries.logs.iter().map(|log| log.tp).collect());
+    }
+
+    fn count(&mut self, context: &mut Context, partitions: Vec<TopicPartition>) {
+        let decided = partitions
+            .into_iter()
+            .filter_map(|tp| self.ballots.get_mut(&tp)?.count(context, tp));
+        let elections: Vec<Election> = decided.collect();
+        for chunk in elections.chunks(REQUESTS_MAX) {
+            context.propose(ReplicaCommand::Elect(chunk.to_vec()));
+        }
+    }
+}
+
+impl Ballot {
+    fn has(&self, broker: BrokerId) -> bool {
+        self.logs.iter().any(|one| one.broker == broker)
+    }
+
+    fn count(&mut self, context: &mut Context, tp: TopicPartition) -> Option<Election> {
+        let image = Arc::clone(&context.image);
+        let state = image
+            .partition(tp)
+            .filter(|state| state.partition_epoch == self.partition_epoch)?;
+        debug_assert!(
+            state.leader.is_none(),
+            "an election raises the partition epoch"
+        );
+        self.logs.retain(|one| {
+            image
+                .broker(one.broker)
+                .is_some_and(|now| now.is_active() && now.registered_at == one.epoch)
+        });
+        let is_awaited =
+            |broker: &BrokerId| candidates(state).contains(broker) || image.is_fit(*broker, tp);
+        let is_complete = state
+            .replicas
+            .iter()
+            .all(|broker| self.has(*broker) || !is_awaited(broker));
+        if self.logs.is_empty() || (!is_complete && context.now.since(self.opened) < ABSENCE_MAX) {
+            return None;
+        }
+        // A repetition collects all summaries again, and waits for them like the first round.
+        let logs = std::mem::take(&mut self.logs);
+        self.ticket_min = context.next_ticket();
+        self.repeat_at = context.now.after(RETRY_INTERVAL);
+        self.opened = context.now;
+        let election = choose(tp, state, &logs);
+        let name = || {
+            format!(
+                "{}/{}",
+                image.topic(tp.topic).map_or("", |topic| &topic.name),
+                tp.partition
+            )
+        };
+        let note = match election {
+            None => Note::NoCompleteLog(name()),
+            Some(Election {
+                kind: ElectionKind::Unclean,
+                leader,
+                ..
+            }) => Note::MemoryLost(name(), leader),
+            Some(_) => return election,
+        };
+        if !std::mem::replace(&mut self.has_warned, true) {
+            context.act(Action::Log(note));
+        }
+        election
+    }
+}
+
+fn choose(tp: TopicPartition, state: &PartitionState, logs: &[ReplicaLog]) -> Option<Election> {
+    debug_assert!(
+        logs.iter().all(|one| one.log.tp == tp),
+        "a ballot is about one partition"
+    );
+    let (best, kind) = if state.elr.is_empty() {
+        (
+            longest(state, logs, &state.replicas)?,
+            ElectionKind::Unclean,
+        )
+    } else {
+        let whole = logs.iter().filter(|one| {
+            one.log.damage != Some(Damage::Lossy) && !is_below_a_floor(state, logs, one)
+        });
+        let eligible: Vec<_> = whole
+            .map(|one| one.broker)
+            .filter(|broker| state.elr.contains(broker))
+            .collect();
+        (longest(state, logs, &eligible)?, ElectionKind::Compared)
+    };
+    Some(Election {
+        tp,
+        partition_epoch: state.partition_epoch,
+        leader: best.broker,
+        epoch: best.epoch,
+        kind,
+    })
+}
+
+fn needs_ballot(image: &Image, tp: TopicPartition, state: &PartitionState) -> bool {
+    let is_in_memory = |broker: &BrokerId| {
+        image
+            .topic(tp.topic)
+            .zip(image.broker(*broker))
+            .is_some_and(|(topic, broker)| image.is_in_memory(topic, broker))
+    };
+    state.leader.is_none()
+        && candidates(state)
+            .iter()
+            .any(|broker| image.is_active(*broker))
+        && (!state.elr.is_empty() || state.replicas.iter().all(is_in_memory))
+}
+
+fn candidates(state: &PartitionState) -> &[BrokerId] {
+    debug_assert!(state.isr.is_empty(), "an in-sync replica would lead");
+    if state.elr.is_empty() {
+        &state.replicas
+    } else {
+        &state.elr
+    }
+}

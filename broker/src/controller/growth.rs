@@ -1,0 +1,41 @@
+//! Adding replicas as brokers join.
+//!
+//! Owns: which partitions grow next.
+//! Never: moves or removes a replica.
+//! Invariants: internal topics come first; the number of copies under way is bounded.
+//! Source: docs/design/controller.md#growth.
+
+use model::ids::{BrokerId, TopicPartition};
+
+use crate::metadata::placement::next_replica;
+use crate::metadata::{Image, PartitionState};
+
+/// Replicas that are being added at a time. The offsets topic gets both of its new replicas within this bound.
+pub(super) const ADDING_MAX: usize = 128;
+
+/// The replicas to add now.
+pub(super) fn plan(image: &Image) -> Vec<(TopicPartition, BrokerId)> {
+    // A copy that cannot advance must not hold up the others.
+    let copied = image.partitions().filter(|(_, state)| has_source(state));
+    let adding = copied
+        .flat_map(|(_, state)| &state.adding)
+        .filter(|broker| image.is_active(**broker))
+        .count();
+    let brokers = image.broker_ids().count();
+    let internal = image.topics().filter(|topic| topic.is_internal);
+    let topics = internal.chain(image.topics().filter(|topic| !topic.is_internal));
+    let short = topics.flat_map(|topic| {
+        let wanted = topic.factor_wanted().min(brokers);
+        topic
+            .records()
+            .filter(move |(_, state)| state.replicas.len() < wanted && has_source(state))
+    });
+    let added = short.filter_map(|(tp, state)| Some((tp, next_replica(image, tp, state)?)));
+    added.take(ADDING_MAX.saturating_sub(adding)).collect()
+}
+
+fn has_source(state: &PartitionState) -> bool {
+    state
+        .leader
+        .is_some_and(|leader| !state.holed.contains(&leader))
+}
