@@ -31,7 +31,7 @@ pub fn seed(
     let snapshot = Snapshot {
         index: image.index().get(),
         term: 1,
-        voters: vec![identity.node],
+        configuration: raft_host::Configuration::of(&[identity.node]),
         data: encode_image(image),
     };
     RaftDirectory::open(data_dir, &bootstrap_from(&identity, &snapshot)).map(drop)

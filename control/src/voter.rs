@@ -79,6 +79,7 @@ impl Voter {
             heartbeat_ticks: HEARTBEAT_TICKS,
             seed: config.seed,
             snapshot_entries: config.snapshot_entries,
+            log_file_bytes: raft_host::limits::LOG_FILE_BYTES,
         };
         let host = RaftHost::new(host_config, &restored)
             .map_err(|error| ControlError::Config(error.to_string()))?;

@@ -61,6 +61,7 @@ fn fresh_node() -> RaftHost {
         heartbeat_ticks: 2,
         seed: 7,
         snapshot_entries: 4,
+        log_file_bytes: raft_host::limits::LOG_FILE_BYTES,
     };
     RaftHost::new(config, &restored).expect("the configuration is legal")
 }

@@ -1,18 +1,35 @@
 //! One entry of the Raft log.
 //!
 //! Owns: [`Entry`] and its bytes.
-//! Never: carries membership changes: the voters of a cluster are fixed so far, so such entries are refused.
+//! Never: knows what a command means.
 //! Invariants: index and term are positive and bounded.
 //! Source: docs/design/metadata.md#raft.
 
 use bytes::Bytes;
 use raft::eraftpb;
 
+use crate::configuration::Configuration;
 use crate::limits::{ENTRY_BYTES_MAX, INDEX_MAX, TERM_MAX};
 use model::wire::{DecodeError, Reader, Writer};
 
 /// Bytes of an entry without data: index, term, length.
 pub const ENTRY_HEADER_BYTES: usize = 20;
+
+/// The kind is the top byte of the term's field, which is zero in logs from before there were kinds.
+const KIND_SHIFT: u32 = 56;
+
+const _: () = assert!(TERM_MAX < 1 << KIND_SHIFT);
+
+/// The meaning of an entry's data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EntryKind {
+    /// A command of the state machine.
+    Command = 0,
+    /// A whole [`Configuration`].
+    Configuration = 1,
+    /// Only on disk: a leader's snapshot ends at this entry, and everything before it in the files is void.
+    Installed = 2,
+}
 
 /// One entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +38,8 @@ pub struct Entry {
     pub index: u64,
     /// Term of the leader that proposed it.
     pub term: u64,
+    /// The meaning of the data.
+    pub kind: EntryKind,
     /// The proposed data; empty for the entry with which a new leader starts its term.
     pub data: Bytes,
 }
@@ -39,20 +58,45 @@ impl Entry {
             "an entry can be read back"
         );
         out.u64(self.index);
-        out.u64(self.term);
+        assert!(
+            self.term < 1 << KIND_SHIFT,
+            "the term leaves room for the kind"
+        );
+        out.u64(self.term | (self.kind as u64) << KIND_SHIFT);
         out.bytes(&self.data);
     }
 
     pub(crate) fn decode(from: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let index = bounded(from.u64()?, 1, INDEX_MAX, "entry index")?;
-        let term = bounded(from.u64()?, 1, TERM_MAX, "entry term")?;
+        let field = from.u64()?;
+        let term = bounded(field % (1 << KIND_SHIFT), 1, TERM_MAX, "entry term")?;
         let data = Bytes::copy_from_slice(from.bytes(ENTRY_BYTES_MAX)?);
-        Ok(Self { index, term, data })
+        let kind = match field >> KIND_SHIFT {
+            0 => EntryKind::Command,
+            1 => Configuration::decode(&data).map(|_| EntryKind::Configuration)?,
+            2 => EntryKind::Installed,
+            value => {
+                return Err(DecodeError::Illegal {
+                    what: "entry kind",
+                    value,
+                });
+            }
+        };
+        Ok(Self {
+            index,
+            term,
+            kind,
+            data,
+        })
     }
 
     pub(crate) fn to_proto(&self) -> eraftpb::Entry {
         let mut entry = eraftpb::Entry::default();
-        entry.set_entry_type(eraftpb::EntryType::EntryNormal);
+        entry.set_entry_type(match self.kind {
+            EntryKind::Command => eraftpb::EntryType::EntryNormal,
+            EntryKind::Configuration => eraftpb::EntryType::EntryConfChangeV2,
+            EntryKind::Installed => model::invariant!("the mark of a snapshot stays on disk"),
+        });
         entry.index = self.index;
         entry.term = self.term;
         entry.data = self.data.clone();
@@ -60,12 +104,15 @@ impl Entry {
     }
 
     pub(crate) fn from_proto(entry: &eraftpb::Entry) -> Self {
-        assert_eq!(
-            entry.get_entry_type(),
-            eraftpb::EntryType::EntryNormal,
-            "the voters are fixed"
-        );
+        let kind = match entry.get_entry_type() {
+            eraftpb::EntryType::EntryNormal => EntryKind::Command,
+            eraftpb::EntryType::EntryConfChangeV2 => EntryKind::Configuration,
+            eraftpb::EntryType::EntryConfChange => {
+                model::invariant!("the host makes no such entry")
+            }
+        };
         Self {
+            kind,
             index: entry.index,
             term: entry.term,
             data: entry.data.clone(),
@@ -92,7 +139,9 @@ pub(crate) fn take_entries(from: &mut Reader<'_>, count: usize) -> Result<Vec<En
     for _ in 0..count {
         let entry = Entry::decode(from)?;
         if let Some(last) = entries.last()
-            && (entry.index != last.index + 1 || entry.term < last.term)
+            && (entry.index != last.index + 1
+                || entry.term < last.term
+                || entry.kind == EntryKind::Installed)
         {
             return Err(DecodeError::Illegal {
                 what: "entry order",

@@ -9,6 +9,7 @@
 use bytes::Bytes;
 use model::limits::BLOCK_BYTES;
 
+use crate::configuration::{put_ids, take_ids};
 use crate::entry::bounded;
 use crate::limits::{CLUSTER_ID_BYTES_MAX, INDEX_MAX, TERM_MAX, VOTERS_MAX};
 use model::wire::{DecodeError, Reader, Writer};
@@ -44,7 +45,7 @@ pub struct HardState {
     /// Sequence of the last durable group of the log when this was written. This durability mark
     /// distinguishes a torn group from a corrupt one.
     pub log_sequence: u64,
-    /// Voters, ascending.
+    /// The voters before the first entry, ascending; none on a node that joined. The snapshot and the log hold later configurations.
     pub voters: Vec<u64>,
 }
 
@@ -82,10 +83,6 @@ impl HardState {
     #[must_use]
     pub fn encode(&self) -> Bytes {
         assert!(
-            self.voters.len() <= VOTERS_MAX,
-            "the voters can be read back"
-        );
-        assert!(
             self.identity.cluster.len() <= CLUSTER_ID_BYTES_MAX,
             "the cluster id can be read back"
         );
@@ -99,10 +96,7 @@ impl HardState {
         out.u64(self.vote);
         out.u64(self.commit);
         out.u64(self.log_sequence);
-        out.count(self.voters.len());
-        for voter in &self.voters {
-            out.u64(*voter);
-        }
+        put_ids(&mut out, &self.voters, VOTERS_MAX);
         let mut block = out.into_vec();
         assert!(
             block.len() <= SECTOR_BYTES - 4,
@@ -143,10 +137,7 @@ impl HardState {
         let vote = from.u64()?;
         let commit = bounded(from.u64()?, 0, INDEX_MAX, "commit index")?;
         let log_sequence = from.u64()?;
-        let count = from.count(8, VOTERS_MAX)?;
-        let voters = (0..count)
-            .map(|_| from.u64())
-            .collect::<Result<Vec<u64>, _>>()?;
+        let voters = take_ids(&mut from, VOTERS_MAX)?;
         let identity = Identity { node, cluster };
         Ok(Self {
             sequence,

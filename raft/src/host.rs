@@ -1,4 +1,4 @@
-//! One voter of the metadata quorum, sans I/O.
+//! One replica of the metadata quorum, sans I/O.
 //!
 //! Owns: the `raft` crate's node, its durable view, the planning of its writes.
 //! Never: performs I/O; sends, applies or answers anything before the state that it depends on is
@@ -7,6 +7,7 @@
 //! with or after the hard state that says so; the same inputs and seed give the same outputs.
 //! Source: docs/design/metadata.md#raft, ADR-0006.
 
+mod members;
 mod step;
 
 #[cfg(test)]
@@ -16,7 +17,8 @@ use bytes::Bytes;
 use model::prng::Prng;
 use raft::{Config, RawNode, ReadOnlyOption, StateRole};
 
-use crate::entry::Entry;
+use crate::configuration::Configuration;
+use crate::entry::{Entry, EntryKind};
 use crate::files::{HARD_STATE_NAMES, Write, snapshot_name};
 use crate::hard_state::{HardState, Identity};
 use crate::limits;
@@ -40,6 +42,8 @@ pub struct HostConfig {
     pub seed: u64,
     /// Entries after which a snapshot is due; `limits::SNAPSHOT_ENTRIES` in production.
     pub snapshot_entries: u64,
+    /// Bytes of a log file, in whole blocks; `limits::LOG_FILE_BYTES` in production.
+    pub log_file_bytes: usize,
 }
 
 /// A message to another voter.
@@ -49,6 +53,8 @@ pub struct Outgoing {
     pub to: u64,
     /// Encoded message.
     pub bytes: Bytes,
+    /// Whether it carries a snapshot. The host must be told whether such a message was delivered.
+    pub is_snapshot: bool,
 }
 
 /// Pending work, to be done in the order of the fields.
@@ -109,7 +115,7 @@ pub enum StepError {
     /// The bytes are not a message.
     #[error(transparent)]
     Decode(#[from] DecodeError),
-    /// The sender is not a voter, or the message is for another node.
+    /// The message is for another Raft id, such as the one of a lost disk.
     #[error("message from {from} to {to} does not concern this node")]
     Stranger {
         /// Sender.
@@ -138,7 +144,7 @@ struct Unfinished {
     install: Option<Snapshot>,
 }
 
-/// One voter.
+/// One voter or learner.
 pub struct RaftHost {
     node: RawNode<LogView>,
     config: HostConfig,
@@ -153,6 +159,13 @@ pub struct RaftHost {
     snapshots: Vec<u64>,
     /// A snapshot that is being written.
     snapshot_planned: Option<Snapshot>,
+    /// The mark of an installed snapshot, which precedes the next write.
+    mark: Option<Entry>,
+    backlog: step::Backlog,
+    urgent: Vec<raft::eraftpb::Message>,
+    /// Sequence of the last durable hard state.
+    durable_sequence: u64,
+    has_lost_entries: bool,
 }
 
 impl std::fmt::Debug for RaftHost {
@@ -184,9 +197,15 @@ impl RaftHost {
             "a snapshot holds only committed entries"
         );
         let node_id = config.identity.node;
-        if !restored.hard_state.voters.contains(&node_id) {
-            return Err(HostError(format!("node {node_id} is no voter")));
+        if node_id == 0 {
+            return Err(HostError("the node id is zero".to_owned()));
         }
+        assert!(
+            config
+                .log_file_bytes
+                .is_multiple_of(model::limits::BLOCK_BYTES),
+            "a log file holds whole blocks"
+        );
         let raft_config = raft_config(&config, applied);
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let node = RawNode::new(&raft_config, view, &logger)
@@ -204,22 +223,28 @@ impl RaftHost {
             applied,
             snapshots,
             snapshot_planned: None,
+            mark: restored
+                .snapshot
+                .as_ref()
+                .filter(|_| restored.is_unmarked)
+                .map(mark_of),
+            backlog: step::Backlog::default(),
+            urgent: Vec::new(),
+            durable_sequence: restored.hard_state.sequence,
+            has_lost_entries: false,
             config,
         };
+        host.writer.file_bytes = host.config.log_file_bytes;
         host.settle_election_timeout();
         Ok(host)
     }
 
-    /// Lets one tick pass.
-    pub fn tick(&mut self) {
-        self.assert_idle();
-        self.node.tick();
-        self.settle_election_timeout();
-    }
-
-    /// Asks for an election now; a sole voter wins it at once.
+    /// Asks for an election now; a sole voter wins it at once. A learner does nothing.
     pub fn campaign(&mut self) {
         self.assert_idle();
+        if !self.node.raft.promotable() {
+            return;
+        }
         // An error means that this node may not campaign now; then it does not, and the timeout will.
         drop(self.node.campaign());
         self.settle_election_timeout();
@@ -257,7 +282,7 @@ impl RaftHost {
 
     /// The next pending work, if any.
     pub fn poll_ready(&mut self) -> Option<Ready> {
-        self.assert_idle();
+        self.resume();
         if !self.node.has_ready() {
             return None;
         }
@@ -267,6 +292,10 @@ impl RaftHost {
             messages_after: encode_all(&ready.take_persisted_messages()),
             ..Ready::default()
         };
+        if !self.is_term_durable() {
+            // A sole voter leads before its term is durable. After a crash it would use the term again, for other entries.
+            out.messages_after.append(&mut out.messages);
+        }
         if ready.snapshot().get_metadata().index > 0 {
             let snapshot = message::from_proto(ready.snapshot());
             out.writes.push(snapshot_write(&snapshot));
@@ -275,8 +304,14 @@ impl RaftHost {
                 "a snapshot never undoes an entry"
             );
             self.delivered = snapshot.index;
+            self.mark = Some(mark_of(&snapshot));
             out.install = Some(snapshot);
         }
+        let mark = self.mark.take();
+        out.writes.extend(
+            self.writer
+                .plan_append(mark.as_slice(), self.hard_state.sequence),
+        );
         let entries: Vec<Entry> = ready.entries().iter().map(Entry::from_proto).collect();
         assert!(
             entries
@@ -288,6 +323,11 @@ impl RaftHost {
             .extend(self.writer.plan_append(&entries, self.hard_state.sequence));
         out.writes
             .extend(self.plan_hard_state(&ready, out.install.as_ref()));
+        if out.install.is_some() {
+            // The log no longer connects to the older snapshots.
+            out.writes
+                .extend(self.snapshots.drain(..).map(snapshot_removal));
+        }
         out.committed = ready
             .take_committed_entries()
             .iter()
@@ -324,11 +364,13 @@ impl RaftHost {
         store.term = self.hard_state.term;
         store.vote = self.hard_state.vote;
         store.commit = self.hard_state.commit;
+        self.durable_sequence = self.hard_state.sequence;
         let number = ready.number();
         self.node.advance_append_async(ready);
         self.node.on_persist_ready(number);
         if let Some(index) = installed {
             self.snapshots.insert(0, index);
+            self.applied = index;
             self.handle_applied(index);
         }
         self.settle_election_timeout();
@@ -344,6 +386,7 @@ impl RaftHost {
             index <= self.delivered,
             "only what was handed out can be applied"
         );
+        self.apply_configurations(index);
         self.applied = index;
         self.node.advance_apply_to(index);
     }
@@ -358,8 +401,11 @@ impl RaftHost {
         let newest = self.snapshots.first().copied().unwrap_or(0);
         let entries = self.applied.saturating_sub(newest);
         let are_files_many = self.writer.file_count() > limits::LOG_FILES_MAX;
+        let is_needed = are_files_many || self.node.store().is_snapshot_wanted.get();
+        // A node that joined learns its first configuration from an entry.
         self.snapshot_planned.is_none()
-            && (entries >= self.config.snapshot_entries || (are_files_many && entries > 0))
+            && !self.configuration().voters.is_empty()
+            && (entries >= self.config.snapshot_entries || (is_needed && entries > 0))
     }
 
     /// Plans a snapshot of the state machine as of the last applied entry; call
@@ -373,11 +419,11 @@ impl RaftHost {
         let term = self.node.store().term_at(index).unwrap_or(0);
         assert!(index > 0, "something was applied");
         assert!(term > 0, "the applied entry is still in the log");
-        let voters = self.hard_state.voters.clone();
+
         let snapshot = Snapshot {
             index,
             term,
-            voters,
+            configuration: self.configuration().clone(),
             data,
         };
         let write = snapshot_write(&snapshot);
@@ -389,8 +435,10 @@ impl RaftHost {
     /// two can be used. Gives the removals, which may be carried out at leisure.
     ///
     /// # Panics
-    /// If none was planned.
+    /// If none was planned, or during a write.
     pub fn handle_snapshot_written(&mut self) -> Vec<Write> {
+        // Otherwise the last log file could be removed before its successor exists.
+        self.assert_idle();
         let Some(snapshot) = self.snapshot_planned.take() else {
             model::invariant!("a snapshot was planned");
         };
@@ -398,14 +446,15 @@ impl RaftHost {
             snapshot.index <= self.applied,
             "a snapshot holds only applied entries"
         );
-        self.snapshots.insert(0, snapshot.index);
-        let mut removals = Vec::new();
-        for old in self.snapshots.drain(2.min(self.snapshots.len())..) {
-            removals.push(Write::Remove {
-                name: snapshot_name(old),
-            });
+        if self.snapshots.first() > Some(&snapshot.index) {
+            // A snapshot of the leader has overtaken it.
+            return vec![snapshot_removal(snapshot.index)];
         }
+        self.snapshots.insert(0, snapshot.index);
+        let old = self.snapshots.drain(2.min(self.snapshots.len())..);
+        let mut removals: Vec<Write> = old.map(snapshot_removal).collect();
         let store = self.node.mut_store();
+        store.is_snapshot_wanted.set(false);
         store.snapshot = Some(snapshot);
         if let Some(older) = self.snapshots.get(1) {
             store.compact(*older);
@@ -414,22 +463,49 @@ impl RaftHost {
         removals
     }
 
+    /// This node's Raft id.
+    #[must_use]
+    pub fn id(&self) -> u64 {
+        self.config.identity.node
+    }
+
+    /// A durable entry that no snapshot has replaced.
+    #[must_use]
+    pub fn entry(&self, index: u64) -> Option<&Entry> {
+        self.node.store().entry(index)
+    }
+
+    /// Sequence of the last durable hard state. It falls only if the directory is replaced by an older copy.
+    #[must_use]
+    pub fn durable_sequence(&self) -> u64 {
+        self.durable_sequence
+    }
+
+    /// Whether a leader has shown that this node acknowledged entries that it no longer has. The node must stop.
+    #[must_use]
+    pub fn has_lost_entries(&self) -> bool {
+        self.has_lost_entries
+    }
+
     /// Whether this node leads.
     #[must_use]
     pub fn is_leader(&self) -> bool {
-        self.node.raft.state == StateRole::Leader
+        self.node.raft.state == StateRole::Leader && self.backlog.leader.is_none()
     }
 
-    /// Whether this node leads and everything committed before its term is known to it.
+    /// Whether this node leads and has applied everything that was committed before its term.
     #[must_use]
     pub fn is_ready_leader(&self) -> bool {
-        self.is_leader() && self.node.raft.commit_to_current_term()
+        self.is_leader() && self.node.raft.apply_to_current_term()
     }
 
     /// The leader, if known.
     #[must_use]
     pub fn leader(&self) -> Option<u64> {
-        Some(self.node.raft.leader_id).filter(|leader| *leader != 0)
+        let noted = self.backlog.leader.map(|(_, leader)| leader);
+        noted
+            .or(Some(self.node.raft.leader_id))
+            .filter(|leader| *leader != 0)
     }
 
     /// Present term.
@@ -545,6 +621,12 @@ impl RaftHost {
         raft.set_randomized_election_timeout(ticks);
     }
 
+    fn is_term_durable(&self) -> bool {
+        let durable = self.node.store().term;
+        assert!(durable <= self.term(), "the term never falls");
+        durable == self.term()
+    }
+
     fn assert_idle(&self) {
         assert!(
             self.unfinished.ready.is_none(),
@@ -581,8 +663,12 @@ fn view_of(restored: &Restored) -> LogView {
     LogView {
         term: state.term,
         vote: state.vote,
-        commit: state.commit.max(compacted.0),
-        voters: state.voters.clone(),
+        commit: state.commit,
+        configuration: snapshot.map_or_else(
+            || Configuration::of(&state.voters),
+            |snapshot| snapshot.configuration.clone(),
+        ),
+        is_snapshot_wanted: false.into(),
         compacted,
         entries: kept.cloned().collect(),
         snapshot: restored.snapshot.clone(),
@@ -596,6 +682,21 @@ fn snapshot_write(snapshot: &Snapshot) -> Write {
     }
 }
 
+fn snapshot_removal(index: u64) -> Write {
+    Write::Remove {
+        name: snapshot_name(index),
+    }
+}
+
+fn mark_of(snapshot: &Snapshot) -> Entry {
+    Entry {
+        index: snapshot.index,
+        term: snapshot.term,
+        kind: EntryKind::Installed,
+        data: Bytes::new(),
+    }
+}
+
 fn encode_all(messages: &[raft::eraftpb::Message]) -> Vec<Outgoing> {
     messages
         .iter()
@@ -603,6 +704,7 @@ fn encode_all(messages: &[raft::eraftpb::Message]) -> Vec<Outgoing> {
             Some(Outgoing {
                 to: message.to,
                 bytes: message::encode(message)?,
+                is_snapshot: message.has_snapshot(),
             })
         })
         .collect()

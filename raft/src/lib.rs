@@ -6,21 +6,23 @@
 //! Source: docs/design/metadata.md#raft, ADR-0006.
 #![forbid(unsafe_code)]
 
+pub mod configuration;
 pub mod entry;
 pub mod files;
 pub mod hard_state;
 pub mod host;
 pub mod limits;
 pub mod log;
-#[cfg(test)]
-mod memory_disk;
+pub mod memory_disk;
 mod message;
 pub mod restore;
 pub mod snapshot;
 mod view;
 
-pub use entry::Entry;
+pub use configuration::Configuration;
+pub use entry::{Entry, EntryKind};
 pub use files::{Files, Write};
 pub use host::{HostConfig, Member, Outgoing, Position, ProposeError, RaftHost, Ready, StepError};
+pub use message::{Peek, peek};
 pub use restore::{RestoreError, Restored, bootstrap, restore};
 pub use snapshot::Snapshot;

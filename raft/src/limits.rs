@@ -26,7 +26,7 @@ pub const ENTRIES_MAX: usize = 65_536;
 /// Bytes of a snapshot: a million partitions in 100,000 topics take 28 MiB.
 pub const SNAPSHOT_BYTES_MAX: usize = 512 * 1024 * 1024;
 
-/// Bytes of an encoded message: a snapshot travels in one.
+/// Bytes of an encoded message: a snapshot is one message, which the transport cuts into chunks.
 pub const MESSAGE_BYTES_MAX: usize = SNAPSHOT_BYTES_MAX + 64 * 1024;
 
 /// Bytes of a message's context (a read index or transfer tag).
@@ -34,6 +34,15 @@ pub const CONTEXT_BYTES_MAX: usize = 1_024;
 
 /// Voters of the quorum.
 pub const VOTERS_MAX: usize = 16;
+
+/// Learners: every broker that is no voter is one.
+pub const LEARNERS_MAX: usize = 1_024;
+
+/// Messages that wait for a write; more are dropped. Heartbeats of 30 s fit.
+pub const WAITING_EVENTS_MAX: usize = 16_384;
+
+/// Bytes of those messages, apart from the last one: the appends that a leader has in flight.
+pub const WAITING_BYTES_MAX: usize = APPENDS_INFLIGHT_MAX * APPEND_BYTES_MAX;
 
 /// Bytes of a cluster id.
 pub const CLUSTER_ID_BYTES_MAX: usize = 64;

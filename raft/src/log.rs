@@ -58,6 +58,8 @@ pub struct LogWriter {
     end: LogEnd,
     /// Bytes of the file being written; zero if none was begun by this process.
     len: u64,
+    /// Bytes of a new file.
+    pub(crate) file_bytes: usize,
 }
 
 impl LogWriter {
@@ -69,6 +71,7 @@ impl LogWriter {
             uid_seed,
             end,
             len: 0,
+            file_bytes: LOG_FILE_BYTES,
         }
     }
 
@@ -173,7 +176,7 @@ impl LogWriter {
             uid: header.uid,
             end: BLOCK_BYTES as u64,
         };
-        self.len = (BLOCK_BYTES as u64 + bytes).max(LOG_FILE_BYTES as u64);
+        self.len = (BLOCK_BYTES as u64 + bytes).max(self.file_bytes as u64);
         Write::Create {
             name: log_name(number),
             head: header.encode(),

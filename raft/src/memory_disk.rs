@@ -1,7 +1,7 @@
-//! A directory in memory, for tests.
+//! A directory in memory, for tests and simulations.
 //!
 //! Owns: carrying out planned writes, and tearing the last one.
-//! Never: leaves the tests.
+//! Never: runs in a broker.
 //! Invariants: a create never replaces; a write never grows a file.
 //! Source: docs/design/testing.md#simulation.
 #![expect(clippy::cast_possible_truncation, reason = "test files are small")]
@@ -10,19 +10,21 @@ use std::collections::BTreeMap;
 
 use crate::files::{FileKind, Files, Write, classify};
 
+/// The directory of a metadata log.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct MemoryDisk {
-    /// Contents without the zeros at the end of preallocated files.
-    pub(crate) files: BTreeMap<String, Vec<u8>>,
-    lens: BTreeMap<String, u64>,
+pub struct MemoryDisk {
+    /// Contents by name.
+    pub files: BTreeMap<String, Vec<u8>>,
 }
 
 impl MemoryDisk {
-    pub(crate) fn exec_all(&mut self, writes: &[Write]) {
+    /// Carries out writes in order.
+    pub fn exec_all(&mut self, writes: &[Write]) {
         writes.iter().for_each(|write| self.exec(write));
     }
 
-    pub(crate) fn exec(&mut self, write: &Write) {
+    /// Carries out one write.
+    pub fn exec(&mut self, write: &Write) {
         match write {
             Write::Create { name, head, len } => {
                 let mut bytes = head.to_vec();
@@ -37,14 +39,12 @@ impl MemoryDisk {
                 position,
                 bytes,
             } => {
-                let file = self.files.get_mut(name).unwrap();
+                let Some(file) = self.files.get_mut(name) else {
+                    model::invariant!("{name} is created before it is written");
+                };
                 let at = *position as usize;
                 let upto = at + bytes.len();
-                assert!(
-                    self.lens.get(name).is_none_or(|len| upto as u64 <= *len),
-                    "{name} grew"
-                );
-                file.resize(file.len().max(upto), 0);
+                assert!(upto <= file.len(), "{name} grew");
                 file[at..upto].copy_from_slice(bytes);
             }
             Write::Replace { name, bytes } => {
@@ -57,7 +57,7 @@ impl MemoryDisk {
     }
 
     /// Power fails during the write: only its first `kept` bytes arrive.
-    pub(crate) fn exec_torn(&mut self, write: &Write, kept: usize) {
+    pub fn exec_torn(&mut self, write: &Write, kept: usize) {
         let Write::WriteAt {
             name,
             position,
@@ -74,7 +74,9 @@ impl MemoryDisk {
         });
     }
 
-    pub(crate) fn read(&self) -> Files {
+    /// Reads every file.
+    #[must_use]
+    pub fn read(&self) -> Files {
         let mut files = Files::default();
         for (name, bytes) in &self.files {
             match classify(name) {
@@ -87,6 +89,7 @@ impl MemoryDisk {
         files
     }
 
+    #[cfg(test)]
     pub(crate) fn logs(&self) -> Vec<String> {
         self.files
             .keys()

@@ -8,10 +8,10 @@
 use bytes::Bytes;
 use raft::eraftpb::{self, MessageType};
 
-use crate::entry::{Entry, bounded, take_entries};
+use crate::configuration::Configuration;
+use crate::entry::{Entry, EntryKind, bounded, take_entries};
 use crate::limits::{
     CONTEXT_BYTES_MAX, ENTRIES_MAX, INDEX_MAX, MESSAGE_BYTES_MAX, SNAPSHOT_BYTES_MAX, TERM_MAX,
-    VOTERS_MAX,
 };
 use crate::snapshot::Snapshot;
 use model::wire::{DecodeError, Reader, Writer};
@@ -21,25 +21,62 @@ const VERSION: u8 = 1;
 
 /// Messages that travel, by their number on the wire. Proposals and leader transfers do not: they are calls on the
 /// leader's own host, and the `raft` crate stops the process when it must pass a transfer on that has a term.
-const KINDS: [(u8, MessageType); 11] = [
-    (1, MessageType::MsgAppend),
-    (2, MessageType::MsgAppendResponse),
-    (3, MessageType::MsgRequestVote),
-    (4, MessageType::MsgRequestVoteResponse),
-    (5, MessageType::MsgSnapshot),
-    (6, MessageType::MsgHeartbeat),
-    (7, MessageType::MsgHeartbeatResponse),
-    (8, MessageType::MsgRequestPreVote),
-    (9, MessageType::MsgRequestPreVoteResponse),
-    (10, MessageType::MsgTimeoutNow),
-    (11, MessageType::MsgReadIndexResp),
+const KINDS: [(u8, MessageType, &str); 10] = [
+    (1, MessageType::MsgAppend, "append"),
+    (2, MessageType::MsgAppendResponse, "append response"),
+    (3, MessageType::MsgRequestVote, "vote"),
+    (4, MessageType::MsgRequestVoteResponse, "vote response"),
+    (5, MessageType::MsgSnapshot, "snapshot"),
+    (6, MessageType::MsgHeartbeat, "heartbeat"),
+    (7, MessageType::MsgHeartbeatResponse, "heartbeat response"),
+    (8, MessageType::MsgRequestPreVote, "pre-vote"),
+    (
+        9,
+        MessageType::MsgRequestPreVoteResponse,
+        "pre-vote response",
+    ),
+    (10, MessageType::MsgTimeoutNow, "timeout now"),
 ];
+
+/// The head of a message, for traces and for the checks of a simulation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Peek {
+    /// The kind in words, such as "vote response".
+    pub kind: &'static str,
+    /// Raft id of the sender.
+    pub from: u64,
+    /// Raft id of the receiver.
+    pub to: u64,
+    /// The term.
+    pub term: u64,
+    /// The log index that it refers to.
+    pub index: u64,
+    /// Whether it refuses a request.
+    pub is_rejected: bool,
+}
+
+/// Reads the head of a message; `None` if the bytes are not a message.
+#[must_use]
+pub fn peek(bytes: &[u8]) -> Option<Peek> {
+    let message = decode(bytes).ok()?;
+    let (.., kind) = KINDS
+        .iter()
+        .find(|(_, known, _)| *known == message.get_msg_type())?;
+    Some(Peek {
+        kind,
+        from: message.from,
+        to: message.to,
+        term: message.term,
+        index: message.index,
+        is_rejected: message.reject,
+    })
+}
 
 /// Encodes a message; `None` for one that never travels (proposals are not forwarded).
 #[must_use]
 pub(crate) fn encode(message: &eraftpb::Message) -> Option<Bytes> {
     let kind = message.get_msg_type();
-    let (number, _) = KINDS.iter().find(|(_, known)| *known == kind)?;
+    let (number, ..) = KINDS.iter().find(|(_, known, _)| *known == kind)?;
     let mut out = Writer::new();
     out.u32(MAGIC);
     out.u8(VERSION);
@@ -104,8 +141,8 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<eraftpb::Message, DecodeError> {
     let number = from.u8()?;
     let known = KINDS
         .iter()
-        .find(|(known, _)| *known == number && version == VERSION);
-    let Some((_, kind)) = known else {
+        .find(|(known, ..)| *known == number && version == VERSION);
+    let Some((_, kind, _)) = known else {
         return Err(DecodeError::UnknownMandatory {
             kind: number,
             version,
@@ -161,7 +198,7 @@ fn check_entries(message: &eraftpb::Message, entries: &[Entry]) -> Result<(), De
     };
     let is_append = message.get_msg_type() == MessageType::MsgAppend;
     let fits = is_append && first.index == message.index + 1 && last.term <= message.term;
-    match fits && first.term >= message.log_term {
+    match fits && first.term >= message.log_term && first.kind != EntryKind::Installed {
         true => Ok(()),
         false => Err(DecodeError::Illegal {
             what: "entries in message",
@@ -176,11 +213,7 @@ fn put_snapshot(out: &mut Writer, snapshot: &eraftpb::Snapshot) {
     if meta.index > 0 {
         out.u64(meta.index);
         out.u64(meta.term);
-        let voters = meta.get_conf_state().get_voters();
-        out.count(voters.len());
-        for voter in voters {
-            out.u64(*voter);
-        }
+        Configuration::from_proto(meta.get_conf_state()).put(out);
         out.bytes(&snapshot.data);
     }
 }
@@ -191,15 +224,12 @@ fn take_snapshot(from: &mut Reader<'_>) -> Result<Option<Snapshot>, DecodeError>
     }
     let index = bounded(from.u64()?, 1, INDEX_MAX, "snapshot index")?;
     let term = bounded(from.u64()?, 1, TERM_MAX, "snapshot term")?;
-    let count = from.count(8, VOTERS_MAX)?;
-    let voters = (0..count)
-        .map(|_| from.u64())
-        .collect::<Result<Vec<u64>, _>>()?;
+    let configuration = Configuration::take(from)?;
     let data = Bytes::copy_from_slice(from.bytes(SNAPSHOT_BYTES_MAX)?);
     Ok(Some(Snapshot {
         index,
         term,
-        voters,
+        configuration,
         data,
     }))
 }
@@ -213,19 +243,17 @@ pub(crate) fn to_proto(snapshot: &Snapshot) -> eraftpb::Snapshot {
     let meta = proto.mut_metadata();
     meta.index = snapshot.index;
     meta.term = snapshot.term;
-    meta.mut_conf_state().set_voters(snapshot.voters.clone());
+    meta.set_conf_state(snapshot.configuration.to_proto());
     proto
 }
 
 /// The reverse.
 pub(crate) fn from_proto(proto: &eraftpb::Snapshot) -> Snapshot {
     let meta = proto.get_metadata();
-    let mut voters = meta.get_conf_state().get_voters().to_vec();
-    voters.sort_unstable();
     Snapshot {
         index: meta.index,
         term: meta.term,
-        voters,
+        configuration: Configuration::from_proto(meta.get_conf_state()),
         data: proto.data.clone(),
     }
 }

@@ -6,7 +6,7 @@
 //! Invariants: everything committed is in the snapshot or in the log without a gap.
 //! Source: docs/design/metadata.md#raft (damage), ADR-0006.
 
-use crate::Entry;
+use crate::entry::{Entry, EntryKind};
 use crate::files::{Files, HARD_STATE_NAMES, Write, snapshot_name};
 use crate::hard_state::{HardState, HardStateError, Identity, choose};
 use crate::log::LogEnd;
@@ -25,6 +25,8 @@ pub struct Restored {
     pub older_snapshot: Option<u64>,
     /// Entries that are still in the log, some perhaps below the snapshot.
     pub entries: Vec<Entry>,
+    /// Whether the files hold entries that a leader's snapshot has replaced, and no mark says so yet.
+    pub is_unmarked: bool,
     /// Where the log goes on.
     pub end: LogEnd,
     /// Left-overs to be removed first.
@@ -102,7 +104,7 @@ pub fn bootstrap(identity: &Identity, voters: &[u64]) -> Vec<Write> {
 /// The first files of a new node whose history is a snapshot. The directory must be put in place as a whole.
 #[must_use]
 pub fn bootstrap_from(identity: &Identity, snapshot: &Snapshot) -> Vec<Write> {
-    let mut writes = hard_states(identity, &snapshot.voters, Some(snapshot));
+    let mut writes = hard_states(identity, &snapshot.configuration.voters, Some(snapshot));
     writes.push(Write::Replace {
         name: snapshot_name(snapshot.index),
         bytes: snapshot.encode(),
@@ -157,7 +159,10 @@ pub fn restore(files: &Files, wanted: &Identity) -> Result<Restored, RestoreErro
     if let Some((file, position)) = scanned.torn.clone() {
         notes.push(Note::TornGroup { file, position });
     }
-    let first = scanned.entries.first().map(|entry| entry.index);
+    let first = scanned
+        .entries
+        .first()
+        .map(|entry| entry.index + u64::from(entry.kind == EntryKind::Installed));
     let (snapshot, older_snapshot) = choose_snapshot(files, first, &mut notes)?;
     let entries = connect(scanned.entries, snapshot.as_ref());
     let last = entries.last().map_or(0, |entry| entry.index);
@@ -170,7 +175,8 @@ pub fn restore(files: &Files, wanted: &Identity) -> Result<Restored, RestoreErro
     }
     let unfinished = scanned.unfinished.map(|name| Write::Remove { name });
     Ok(Restored {
-        hard_state,
+        hard_state: catch_up(hard_state, snapshot.as_ref(), &entries),
+        is_unmarked: first.is_some() && entries.is_empty(),
         snapshot,
         older_snapshot,
         entries,
@@ -178,6 +184,28 @@ pub fn restore(files: &Files, wanted: &Identity) -> Result<Restored, RestoreErro
         writes: unfinished.into_iter().collect(),
         notes,
     })
+}
+
+/// A crash can fall between the entries of a write and its hard state. The log then implies the missing values.
+fn catch_up(mut state: HardState, snapshot: Option<&Snapshot>, entries: &[Entry]) -> HardState {
+    let (index, term) = snapshot.map_or((0, 0), |snapshot| (snapshot.index, snapshot.term));
+    let term = entries.last().map_or(term, |entry| entry.term);
+    if term > state.term {
+        // A vote of that term was never sent, because it was not durable.
+        (state.term, state.vote) = (term, 0);
+    }
+    // A configuration is proposed only after the previous one is committed. A node that is two configurations
+    // behind could be elected by a quorum that does not overlap the present one.
+    let mut changes = entries
+        .iter()
+        .filter(|entry| entry.kind == EntryKind::Configuration);
+    let settled = changes.nth_back(1).map_or(0, |entry| entry.index);
+    state.commit = state.commit.max(index).max(settled);
+    assert!(
+        state.commit <= entries.last().map_or(index, |entry| entry.index),
+        "the log holds every committed entry"
+    );
+    state
 }
 
 /// The newest readable snapshot that the log connects to.

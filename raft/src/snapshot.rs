@@ -7,12 +7,18 @@
 
 use bytes::Bytes;
 
+use crate::configuration::{Configuration, put_ids, take_ids};
 use crate::entry::bounded;
 use crate::limits::{INDEX_MAX, SNAPSHOT_BYTES_MAX, TERM_MAX, VOTERS_MAX};
 use model::wire::{DecodeError, Reader, Writer};
 
 const MAGIC: u32 = u32::from_le_bytes(*b"RMQS");
-const VERSION: u8 = 1;
+/// This version lists only voters. It is still written when that suffices, so that older builds can read it.
+const VERSION_VOTERS: u8 = 1;
+const VERSION_CONFIGURATION: u8 = 2;
+
+/// Bytes of the header, with the largest configuration.
+const HEAD_BYTES_MAX: usize = 16 * 1024;
 
 /// Bytes of data under one checksum: small enough to say where a file is damaged.
 const CHUNK_BYTES: usize = 64 * 1024;
@@ -24,8 +30,8 @@ pub struct Snapshot {
     pub index: u64,
     /// That entry's term.
     pub term: u64,
-    /// Voters at that point, ascending.
-    pub voters: Vec<u64>,
+    /// The configuration at that point.
+    pub configuration: Configuration,
     /// The encoded state machine.
     pub data: Bytes,
 }
@@ -51,21 +57,23 @@ impl Snapshot {
     }
 
     fn put_head(&self, out: &mut Writer) {
-        assert!(
-            self.voters.len() <= VOTERS_MAX,
-            "the voters can be read back"
-        );
+        let is_plain = !self.configuration.is_joint() && self.configuration.learners.is_empty();
         let mut head = Writer::new();
         head.u32(MAGIC);
-        head.u8(VERSION);
+        head.u8(if is_plain {
+            VERSION_VOTERS
+        } else {
+            VERSION_CONFIGURATION
+        });
         head.u64(self.index);
         head.u64(self.term);
-        head.count(self.voters.len());
-        for voter in &self.voters {
-            head.u64(*voter);
+        match is_plain {
+            true => put_ids(&mut head, &self.configuration.voters, VOTERS_MAX),
+            false => self.configuration.put(&mut head),
         }
         head.u64(self.data.len() as u64);
         let head = head.into_vec();
+        assert!(head.len() <= HEAD_BYTES_MAX, "the header can be read back");
         out.u32(crc32c::crc32c(&head));
         out.bytes(&head);
     }
@@ -106,7 +114,7 @@ impl Snapshot {
 
     fn take_head(from: &mut Reader<'_>) -> Result<(Self, usize), DecodeError> {
         let crc = from.u32()?;
-        let head = from.bytes(1_024)?;
+        let head = from.bytes(HEAD_BYTES_MAX)?;
         if crc != crc32c::crc32c(head) {
             return Err(DecodeError::Checksum("snapshot header"));
         }
@@ -118,15 +126,15 @@ impl Snapshot {
             "magic",
         )?;
         let version = from.u8()?;
-        if version != VERSION {
+        if ![VERSION_VOTERS, VERSION_CONFIGURATION].contains(&version) {
             return Err(DecodeError::UnknownMandatory { kind: 0, version });
         }
         let index = bounded(from.u64()?, 1, INDEX_MAX, "snapshot index")?;
         let term = bounded(from.u64()?, 1, TERM_MAX, "snapshot term")?;
-        let count = from.count(8, VOTERS_MAX)?;
-        let voters = (0..count)
-            .map(|_| from.u64())
-            .collect::<Result<Vec<u64>, _>>()?;
+        let configuration = match version {
+            VERSION_VOTERS => Configuration::of(&take_ids(&mut from, VOTERS_MAX)?),
+            _ => Configuration::take(&mut from)?,
+        };
         let len = bounded(from.u64()?, 0, SNAPSHOT_BYTES_MAX as u64, "snapshot length")?;
         from.end()?;
         let len = usize::try_from(len).map_err(|_| DecodeError::Truncated("snapshot file"))?;
@@ -134,7 +142,7 @@ impl Snapshot {
             Self {
                 index,
                 term,
-                voters,
+                configuration,
                 data: Bytes::new(),
             },
             len,

@@ -5,11 +5,13 @@
 //! Invariants: entries are dense and follow the compacted index; a snapshot is not below it.
 //! Source: docs/design/metadata.md#raft.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 
 use raft::eraftpb;
 use raft::{GetEntriesContext, RaftState, StorageError};
 
+use crate::configuration::Configuration;
 use crate::entry::Entry;
 use crate::message;
 use crate::snapshot::Snapshot;
@@ -19,7 +21,10 @@ pub(crate) struct LogView {
     pub(crate) term: u64,
     pub(crate) vote: u64,
     pub(crate) commit: u64,
-    pub(crate) voters: Vec<u64>,
+    /// As of the last applied entry.
+    pub(crate) configuration: Configuration,
+    /// Whether a replica needs a newer snapshot: it refuses one that does not list it.
+    pub(crate) is_snapshot_wanted: Cell<bool>,
     /// Index and term of the entry before the first one held.
     pub(crate) compacted: (u64, u64),
     pub(crate) entries: VecDeque<Entry>,
@@ -42,9 +47,13 @@ impl LogView {
         {
             return Some(snapshot.term);
         }
-        self.position(index)
-            .and_then(|at| self.entries.get(at))
-            .map(|entry| entry.term)
+        self.entry(index).map(|entry| entry.term)
+    }
+
+    pub(crate) fn entry(&self, index: u64) -> Option<&Entry> {
+        let entry = self.entries.get(self.position(index)?)?;
+        assert_eq!(entry.index, index, "entries are dense");
+        Some(entry)
     }
 
     /// Appends durable entries; later ones replace conflicting earlier ones.
@@ -72,6 +81,7 @@ impl LogView {
         self.entries.clear();
         self.compacted = (snapshot.index, snapshot.term);
         self.commit = snapshot.index;
+        self.configuration = snapshot.configuration.clone();
         self.snapshot = Some(snapshot);
     }
 
@@ -116,8 +126,7 @@ impl raft::Storage for LogView {
             commit: self.commit,
             ..eraftpb::HardState::default()
         };
-        let mut conf_state = eraftpb::ConfState::default();
-        conf_state.set_voters(self.voters.clone());
+        let conf_state = self.configuration.to_proto();
         Ok(RaftState {
             hard_state,
             conf_state,
@@ -168,14 +177,15 @@ impl raft::Storage for LogView {
         Ok(Self::last_index(self))
     }
 
-    fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<eraftpb::Snapshot> {
-        match self
-            .snapshot
-            .as_ref()
-            .filter(|snapshot| snapshot.index >= request_index)
-        {
+    fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<eraftpb::Snapshot> {
+        match self.snapshot.as_ref().filter(|snapshot| {
+            snapshot.index >= request_index && snapshot.configuration.contains(to)
+        }) {
             Some(snapshot) => Ok(message::to_proto(snapshot)),
-            None => Err(StorageError::SnapshotTemporarilyUnavailable.into()),
+            None => {
+                self.is_snapshot_wanted.set(true);
+                Err(StorageError::SnapshotTemporarilyUnavailable.into())
+            }
         }
     }
 }

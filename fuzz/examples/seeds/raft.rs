@@ -38,7 +38,10 @@ pub(crate) fn files() -> Vec<Seed> {
     let snapshot = Snapshot {
         index: 4,
         term: 2,
-        voters: vec![1],
+        configuration: raft_host::Configuration {
+            learners: vec![2],
+            ..raft_host::Configuration::of(&[1])
+        },
         data,
     }
     .encode();
@@ -65,6 +68,7 @@ fn log_file() -> Vec<u8> {
     let entry = |index| Entry {
         index,
         term: 1,
+        kind: raft_host::EntryKind::Command,
         data: Bytes::from_static(b"command"),
     };
     let group = GroupHeader {
@@ -93,6 +97,7 @@ fn node(id: u64) -> RaftHost {
         heartbeat_ticks: 2,
         seed: id,
         snapshot_entries: 4,
+        log_file_bytes: raft_host::limits::LOG_FILE_BYTES,
     };
     RaftHost::new(config, &restored).expect("the configuration is legal")
 }

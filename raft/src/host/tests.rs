@@ -7,6 +7,7 @@
 #![expect(clippy::cast_possible_truncation, reason = "test sizes are small")]
 
 mod alone;
+mod growing;
 mod network;
 mod quorum;
 
@@ -56,6 +57,7 @@ impl Node {
             election_ticks: 10,
             heartbeat_ticks: 2,
             seed: 1_000 * starts + 7,
+            log_file_bytes: crate::limits::LOG_FILE_BYTES,
             snapshot_entries,
         };
         let host = RaftHost::new(config, &restored).unwrap();
@@ -91,7 +93,9 @@ impl Node {
                 self.applied = decode_state(&snapshot.data);
             }
             for entry in ready.committed {
-                self.applied.insert(entry.index, entry.data);
+                if entry.kind == crate::EntryKind::Command {
+                    self.applied.insert(entry.index, entry.data);
+                }
                 self.host.handle_applied(entry.index);
             }
             if self.host.is_snapshot_due() {

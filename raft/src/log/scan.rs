@@ -10,7 +10,7 @@ use model::limits::BLOCK_BYTES;
 
 use super::group::{FileHeader, Group, GroupHeader};
 use super::{Link, LogEnd, LogFile, is_zero};
-use crate::entry::Entry;
+use crate::entry::{Entry, EntryKind};
 use crate::files::log_name;
 use crate::limits::LOG_FILES_RESTORE_MAX;
 use model::wire::DecodeError;
@@ -211,12 +211,16 @@ fn has_later_group(bytes: &[u8], uid: u64, sequence: u64) -> bool {
 }
 
 /// A later group that begins inside the log replaces the entries from there on; one that begins
-/// beyond it follows a snapshot that was installed in between.
+/// beyond it, or with the mark of a snapshot, follows a snapshot that was installed in between.
 fn merge(entries: &mut Vec<Entry>, group: Vec<Entry>) {
     assert!(!group.is_empty(), "the decoder refuses an empty group");
     let first = group.first().map_or(0, |entry| entry.index);
     let is_beyond = entries.last().is_some_and(|last| first > last.index + 1);
-    if is_beyond {
+    if is_beyond
+        || group
+            .first()
+            .is_some_and(|entry| entry.kind == EntryKind::Installed)
+    {
         entries.clear();
     }
     let kept = entries.partition_point(|entry| entry.index < first);

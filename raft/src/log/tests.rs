@@ -19,6 +19,7 @@ use crate::memory_disk::MemoryDisk;
 
 fn entry(index: u64, bytes: usize) -> Entry {
     Entry {
+        kind: crate::EntryKind::Command,
         index,
         term: 1,
         data: Bytes::from(vec![index as u8; bytes]),
@@ -195,6 +196,7 @@ fn later_groups_replace_conflicting_entries() {
     let mut writer = LogWriter::new(1, 77, LogEnd::default());
     written(&mut writer, &mut disk, 1..6);
     let newer = Entry {
+        kind: crate::EntryKind::Command,
         index: 3,
         term: 2,
         data: Bytes::from_static(b"newer"),

@@ -182,7 +182,8 @@ fn strangers_and_contradictions_are_refused() {
             .err()
             .map(|error| error.to_string())
     };
-    assert!(step(&vote_request(1, 9)).is_stranger());
+    // This node may have missed the entry that made the candidate a voter.
+    assert_eq!(step(&vote_request(1, 9)), None);
     assert!(step(&vote_request(2, 3)).is_stranger());
     assert!(step(&vote_request(1, 1)).is_stranger());
     assert_eq!(step(&vote_request(1, 2)), None);
@@ -190,10 +191,11 @@ fn strangers_and_contradictions_are_refused() {
     heartbeat.set_msg_type(raft::eraftpb::MessageType::MsgHeartbeat);
     heartbeat.commit = 77;
     assert!(step(&heartbeat).is_some_and(|text| text.contains("commits beyond")));
+    assert!(node.host.has_lost_entries());
 }
 
 #[test]
-fn proposals_and_membership_changes_do_not_travel() {
+fn proposals_and_local_messages_do_not_travel() {
     let mut message = vote_request(1, 2);
     message.set_msg_type(raft::eraftpb::MessageType::MsgPropose);
     assert_eq!(message::encode(&message), None);
