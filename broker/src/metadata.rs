@@ -14,6 +14,7 @@ pub mod configs;
 mod decoys;
 pub mod image;
 mod internal;
+pub mod membership;
 mod mirrors;
 pub mod names;
 mod owners;
@@ -137,6 +138,8 @@ pub enum MetadataCommand {
     },
     /// Change brokers or partition records of a cluster.
     Replica(ReplicaCommand),
+    /// Change the members or the invitations.
+    Membership(Box<membership::MembershipCommand>),
     /// Create topics; each succeeds or fails on its own.
     CreateTopics(Vec<TopicSpec>),
     /// Create topics that count towards the limits of this user.
@@ -176,6 +179,8 @@ pub enum MetadataCommand {
 pub enum MetadataResult {
     /// To `RegisterBroker`.
     Registered,
+    /// To the admission of a joiner.
+    Admitted(Result<Box<membership::Admitted>, membership::JoinRefusal>),
     /// To every command with elements.
     Each(Vec<Result<(), MetadataError>>),
     /// To `AllocateProducerIds`: first id of the block of `limits::PRODUCER_ID_BLOCK`.
@@ -206,6 +211,8 @@ pub enum Change {
     BrokersChanged,
     /// Configs of a group or of a subscription changed; their users read them on demand.
     NamedConfigChanged,
+    /// A broker was admitted to the cluster.
+    MembersChanged,
     /// ACL entries came or went.
     AclsChanged,
     /// An audit log has a newer head.

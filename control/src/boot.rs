@@ -126,7 +126,11 @@ async fn commit(
     let progress = voter.drive().await?;
     let result = progress.results.into_iter().find(|(at, _)| *at == position);
     match result.map(|(_, result)| result) {
-        Some(MetadataResult::Registered | MetadataResult::ProducerIds(_)) => Ok(()),
+        Some(
+            MetadataResult::Registered
+            | MetadataResult::Admitted(_)
+            | MetadataResult::ProducerIds(_),
+        ) => Ok(()),
         Some(MetadataResult::Each(each)) => each
             .into_iter()
             .collect::<Result<(), MetadataError>>()

@@ -41,6 +41,7 @@ const STAGES: &[Stage] = &[
             "README.md",
             "api/",
             "broker/",
+            "cluster/",
             "console/",
             "control/",
             "docs/",
@@ -76,6 +77,7 @@ const STAGES: &[Stage] = &[
         turn: 2,
         looks_at: &[
             "broker/",
+            "cluster/",
             "control/",
             "model/",
             "raft/",
@@ -92,6 +94,7 @@ const STAGES: &[Stage] = &[
         turn: 1,
         looks_at: &[
             "broker/",
+            "cluster/",
             "control/",
             "model/",
             "raft/",
@@ -106,6 +109,7 @@ const STAGES: &[Stage] = &[
         name: "epoll driver",
         turn: 1,
         looks_at: &[
+            "cluster/",
             "control/",
             "shards/",
             "src/",

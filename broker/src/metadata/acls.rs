@@ -58,6 +58,12 @@ impl AclTable {
         self.edition
     }
 
+    /// A running broker may install a snapshot. Its table must not repeat the edition of the one it replaces.
+    pub(super) fn begin_editions_at(&mut self, index: model::ids::MetaIndex) {
+        debug_assert_eq!(self.edition, 0, "the table is new");
+        self.edition = (index.get() % (1 << 39)) << 24;
+    }
+
     /// Every entry, ordered by resource.
     pub fn iter(&self) -> impl Iterator<Item = &Acl> {
         let holders = self.by_resource.values().flat_map(Map::values);

@@ -106,6 +106,9 @@ impl Step {
                 };
                 self.register(endpoint, *incarnation, CleanStop::from(*is_clean))
             }
+            MetadataCommand::Membership(command) => {
+                self.image.change_membership(command, &mut self.changes)
+            }
             MetadataCommand::Replica(command) => self.run_replica(command),
             MetadataCommand::CreateTopics(specs) => self.each(specs, Self::create),
             MetadataCommand::CreateOwnedTopics(owner, specs) => {

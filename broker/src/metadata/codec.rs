@@ -8,6 +8,7 @@
 
 mod access;
 pub mod command;
+mod membership;
 mod quotas;
 pub(crate) mod replicas;
 pub mod snapshot;

@@ -51,6 +51,7 @@ pub struct Image {
     pub(super) quotas: QuotaTable,
     pub(super) partitions: u64,
     pub(super) acls: AclTable,
+    pub(super) membership: super::membership::Membership,
     pub(super) owners: Owners,
     pub(super) audit_heads: RedBlackTreeMapSync<BrokerId, String>,
 }

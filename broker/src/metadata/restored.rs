@@ -37,6 +37,7 @@ impl Image {
     #[must_use]
     pub fn restored(&self, restoring: &Restoring) -> Self {
         let mut image = self.clone();
+        image.membership = super::membership::Membership::default();
         for topic in self.topics() {
             match restoring.topics.contains(&topic.id) {
                 true => image.put_topic(restored_topic(topic, restoring)),

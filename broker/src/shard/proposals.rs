@@ -130,7 +130,14 @@ impl Shard {
                 self.handle_producer_ids(now, first);
             }
             (Ok(MetadataResult::Each(each)), pending) => self.answer(pending, each),
-            (Ok(MetadataResult::ProducerIds(_) | MetadataResult::Registered), pending) => {
+            (
+                Ok(
+                    MetadataResult::ProducerIds(_)
+                    | MetadataResult::Registered
+                    | MetadataResult::Admitted(_),
+                ),
+                pending,
+            ) => {
                 let what = "the metadata log answered another kind of change".to_owned();
                 self.answer_failed(pending, &MetadataError::InvalidRequest(what));
             }

@@ -90,7 +90,7 @@ impl Shard {
                 Change::NamedConfigChanged | Change::AclsChanged | Change::AuditHeadChanged => {}
                 Change::QuotasChanged => self.quotas.replace(image.quotas().clone()),
                 // Logins read the image directly.
-                Change::UsersChanged => {}
+                Change::UsersChanged | Change::MembersChanged => {}
                 Change::Partition(_) | Change::Registration(_) => {}
                 Change::BrokersChanged | Change::Everything => {
                     self.limit_compaction();

@@ -15,6 +15,11 @@ const ARROWS: &[(&str, &str, &[&str])] = &[
     ("raft-host", "raft", &["model"]),
     ("storage", "storage", &["model"]),
     ("broker", "broker", &["api", "crypto", "storage", "model"]),
+    (
+        "cluster",
+        "cluster",
+        &["broker", "raft-host", "api", "model"],
+    ),
     ("kafka", "kafka", &["api", "model"]),
     ("shards", "shards", &["broker", "storage", "api", "model"]),
     (
@@ -55,7 +60,7 @@ const QUARANTINED: &[(&str, &[&str])] = &[
 
 /// Packages that must stay pure.
 const PURE: &[&str] = &[
-    "model", "crypto", "api", "raft", "storage", "broker", "kafka",
+    "model", "crypto", "api", "raft", "storage", "broker", "cluster", "kafka",
 ];
 
 /// Dependencies that no pure package may have, whatever the layer.

@@ -91,6 +91,11 @@ impl Step {
             known.is_some() || self.image.brokers.size() < BROKERS_MAX,
             "the cluster has too many brokers",
         )?;
+        let member = self.image.membership.member(id);
+        require(
+            member.is_none_or(|member| member.disk == new.profile.disk),
+            "another data directory has joined with this broker id",
+        )?;
         let (endpoint, profile) = (new.endpoint.clone(), Some(new.profile.clone()));
         match known {
             // A running broker becomes the first of a cluster, and has lost nothing.

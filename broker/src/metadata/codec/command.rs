@@ -14,6 +14,7 @@ use model::wire::{DecodeError, Reader, RecordKind, Writer};
 use super::super::configs::check::VALUE_BYTES_MAX;
 use super::super::{MetadataCommand, TopicSpec};
 use super::access::{put_acl, take_acl, take_head, take_owner};
+use super::membership::{self, ADMIT, FOUND, INVITE, STATE_HASH};
 use super::replicas::{self, take_epoch};
 use super::users::{put_token, put_user_change, take_name, take_token, take_user_change};
 use super::{
@@ -148,6 +149,7 @@ pub fn decode_command(bytes: &[u8]) -> Result<Option<MetadataCommand>, DecodeErr
         ADOPT_TOPIC => MetadataCommand::AdoptTopic(Box::new(take_spec(body)?), body.u32()?),
         RAISE_EPOCH => MetadataCommand::RaiseEpoch(take_topic_id(body)?, take_epoch(body)?),
         RELEASE_TOPICS => MetadataCommand::ReleaseTopics(take_list(body, 16, take_topic_id)?),
+        FOUND | INVITE | ADMIT | STATE_HASH => membership::take_command(record.kind, body)?.into(),
         kind => match replicas::take_command(kind, body)? {
             Some(command) => MetadataCommand::Replica(command),
             None => return record.skip().map(|()| None),
@@ -174,6 +176,7 @@ fn put_command(out: &mut Writer, command: &MetadataCommand) {
             out.optional_text(rack.as_deref());
             out.flag(*is_clean);
         }),
+        MetadataCommand::Membership(command) => membership::put_command(out, command),
         MetadataCommand::Replica(command) => replicas::put_command(out, command),
         MetadataCommand::CreateTopics(specs) => {
             out.record(CREATE_TOPICS, |out| put_list(out, specs, put_spec));

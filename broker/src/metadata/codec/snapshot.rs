@@ -20,8 +20,8 @@ use super::super::image::TOMBSTONES_MAX;
 use super::super::{BrokerState, Image, PartitionState, TopicState, names};
 use super::users::{put_token, put_user, take_token, take_user};
 use super::{
-    NAME_BYTES_MAX, access, put_brokers, put_configs, put_list, put_topic_id, quotas, replicas,
-    take_brokers, take_configs, take_list, take_topic_id,
+    NAME_BYTES_MAX, access, membership, put_brokers, put_configs, put_list, put_topic_id, quotas,
+    replicas, take_brokers, take_configs, take_list, take_topic_id,
 };
 
 const HEADER: RecordKind = RecordKind {
@@ -129,6 +129,7 @@ pub fn encode_image(image: &Image) -> Bytes {
         out.record(TOPIC, |out| put_topic(out, topic));
         records += 1;
     }
+    records += membership::put_records(&mut out, &image.membership);
     records += replicas::put_records(&mut out, image);
     records += put_tombstones(&mut out, image);
     records += access::put_records(&mut out, image);
@@ -211,6 +212,7 @@ pub fn decode_image(bytes: &[u8]) -> Result<Image, DecodeError> {
             BROKER_CONFIG => take_broker_config(&mut record.body, &mut image)?,
             NAMED_CONFIG => take_named_config(&mut record.body, &mut image)?,
             TOPIC => take_topic(&mut record.body, &mut image)?,
+            membership::MEMBERSHIP => image.membership = membership::take_record(&mut record.body)?,
             replicas::PROFILE => replicas::take_profile_record(&mut record.body, &mut image)?,
             replicas::PARTITION => replicas::take_partition_record(&mut record.body, &mut image)?,
             access::ACL => access::take_acl_record(&mut record.body, &mut image)?,
@@ -237,6 +239,7 @@ pub fn decode_image(bytes: &[u8]) -> Result<Image, DecodeError> {
 fn take_header(from: &mut Reader<'_>, image: &mut Image) -> Result<(), DecodeError> {
     debug_assert!(image.by_id.is_empty(), "the header is the first record");
     image.index = MetaIndex::new(from.u64()?);
+    image.acls.begin_editions_at(image.index);
     image.producer_id_next = from.u64()?;
     if image.producer_id_next > i64::MAX.cast_unsigned() {
         return Err(illegal("producer id", image.producer_id_next));
