@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use broker::controller::Event;
 use broker::metadata::{Change, Image};
+use broker::ports::Report;
 use broker::{CoreMessage, Proposal, Wish};
 use model::ids::{MetaIndex, ShardId};
 
@@ -98,7 +99,13 @@ impl Node {
                     view: self.quorum(),
                 },
             ),
-            Wish::Report(report) => self.tell(Event::Report { shard, report }),
+            Wish::Report(mut report) => {
+                // A broker that cannot write its metadata log misses every change of its partitions.
+                if let Report::Health(health) = &mut report {
+                    health.is_disk_stalled |= self.log_lane.is_blocked();
+                }
+                self.tell(Event::Report { shard, report });
+            }
         }
     }
 }

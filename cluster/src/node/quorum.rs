@@ -2,7 +2,7 @@
 //!
 //! Owns: Raft's messages and ticks, changes of the voters, handing the leadership over, and the view for operators.
 //! Never: promotes a member that has not registered.
-//! Invariants: a leader whose disk is blocked steps down if another voter is reachable.
+//! Invariants: a leader whose disk is blocked steps down unless it is the only voter.
 //! Source: docs/design/metadata.md#membership, docs/design/metadata.md#elections.
 
 use api::cluster::{QuorumMember, QuorumView};
@@ -127,6 +127,11 @@ impl Node {
             self.has_work = true;
             let broker = broker_of(successor);
             self.log(Level::Warn, format!("the metadata log cannot be written here, so broker {broker} is asked to lead the quorum"));
+        }
+        if self.log_lane.is_blocked() && self.host.is_leader() && !self.is_sole_voter() {
+            // No voter is reachable, and Raft would notice that only after the write.
+            self.host.forget_leader();
+            self.has_work = true;
         }
         if let Stop::Quorum(deadline) = self.stop {
             self.hand_over(deadline);
