@@ -11,6 +11,7 @@ use model::ids::{PartitionId, ShardId};
 use crate::access::{Operation, Policy, Principal, Resource};
 use crate::metadata::{BrokerEndpoint, TopicKey, TopicView};
 use crate::mirror::MirroredTopic;
+use crate::replication::ReplicationView;
 
 /// The cluster's topics and brokers at one moment. `broker::metadata::Image` implements it.
 pub trait Catalogue: Send + Sync {
@@ -29,6 +30,9 @@ pub trait Catalogue: Send + Sync {
 
     /// Every registered broker.
     fn brokers(&self) -> Vec<BrokerEndpoint>;
+
+    /// The state of brokers and replicas. It visits every partition.
+    fn replication(&self) -> ReplicationView;
 
     /// Number of topics.
     fn topic_count(&self) -> usize;

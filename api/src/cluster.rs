@@ -7,11 +7,12 @@
 
 use std::net::SocketAddr;
 
-use model::ids::BrokerId;
+use model::ids::{BrokerId, PartitionId};
 
 use crate::error::MetadataError;
 use crate::metadata::BrokerEndpoint;
 use crate::mirror::MirrorChange;
+use crate::replication::{Elected, ElectionError, Pulse, UncleanElection, UncleanPlan};
 
 /// Cluster commands.
 #[derive(Debug)]
@@ -22,6 +23,12 @@ pub enum ClusterCommand {
     Telemetry(TelemetryClient),
     /// Change which topics another cluster fills.  Reply: [`ClusterReply::Mirrored`].
     Mirror(MirrorChange),
+    /// Describes the soft state of the cluster.  Reply: [`ClusterReply::Pulse`].
+    Pulse,
+    /// Lets the preferred replicas lead these partitions, or all that they do not lead.  Reply: [`ClusterReply::Elected`].
+    Elect(Option<Vec<(String, PartitionId)>>),
+    /// Plans or carries out an election that may lose records.  Reply: [`ClusterReply::ElectedUnclean`].
+    ElectUnclean(Box<UncleanElection>),
 }
 
 /// Replies to cluster commands.
@@ -33,6 +40,12 @@ pub enum ClusterReply {
     Telemetry(Result<TelemetryPlan, MetadataError>),
     /// To `Mirror`.
     Mirrored(Result<(), MetadataError>),
+    /// To `Pulse`.
+    Pulse(Result<Box<Pulse>, MetadataError>),
+    /// To `Elect`, in the order of the request.
+    Elected(Result<Vec<Elected>, MetadataError>),
+    /// To `ElectUnclean`. The plan was carried out if the request had a hash.
+    ElectedUnclean(Result<Box<UncleanPlan>, ElectionError>),
 }
 
 /// The client attributes that telemetry subscriptions match.
@@ -93,6 +106,11 @@ impl ClusterCommand {
             Self::Quorum => ClusterReply::Quorum(Err(error)),
             Self::Telemetry(_) => ClusterReply::Telemetry(Err(error)),
             Self::Mirror(_) => ClusterReply::Mirrored(Err(error)),
+            Self::Pulse => ClusterReply::Pulse(Err(error)),
+            Self::Elect(_) => ClusterReply::Elected(Err(error)),
+            Self::ElectUnclean(_) => {
+                ClusterReply::ElectedUnclean(Err(ElectionError::Metadata(error)))
+            }
         }
     }
 }

@@ -27,6 +27,7 @@ pub mod partition;
 pub mod problem;
 pub mod producer;
 pub mod quota;
+pub mod replication;
 pub mod reply;
 mod secret;
 pub mod session;

@@ -118,6 +118,14 @@ problems! {
     NO_QUORUM = "RMQ-2011" 503 "the metadata cannot be changed now",
         "fewer than a majority of the voters are running and connected",
         "start the missing brokers; `rapidmq cluster status` names them";
+    /// An unclean election is not needed or not possible.
+    NO_ELECTION = "RMQ-2020" 409 "no leader can be elected",
+        "an unclean election needs a partition without a leader, and a replica that answers",
+        "`rapidmq cluster status` lists the partitions without a leader and the brokers to start";
+    /// The hash of an unclean election is wrong.
+    OTHER_LOSS = "RMQ-2021" 409 "the accepted loss is not the present one",
+        "the hash was mistyped, or the replicas or their logs have changed since the plan was made",
+        "ask again without a hash, read the new plan, and accept its hash";
     /// No such partition.
     UNKNOWN_PARTITION = "RMQ-3001" 404 "there is no such partition",
         "the topic has fewer, or does not exist",

@@ -12,8 +12,12 @@ mod growth;
 mod inquiry;
 pub mod message;
 mod office;
+pub mod operator;
 mod session;
 mod words;
+
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use api::cluster::QuorumView;
 use api::error::MetadataError;
+use api::replication::Pulse;
 use model::ids::{BrokerId, MetaIndex, ShardId, TopicPartition};
 use model::offset::{LeaderEpoch, Offset};
 use model::time::Instant;
@@ -132,21 +133,6 @@ pub enum Answer {
     Pulse(Pulse),
     /// To `Logs`, in the order of broker ids.
     Logs(Vec<ReplicaLog>),
-}
-
-/// The soft state of the cluster, as this broker knows it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Pulse {
-    /// The controller, if it answers.
-    pub controller: Option<BrokerId>,
-    /// The Raft term.
-    pub term: u64,
-    /// The voters of the metadata quorum.
-    pub voters: Vec<BrokerId>,
-    /// Brokers whose link was reset or refused.
-    pub unreachable: Vec<BrokerId>,
-    /// Committed records that brokers lack. Without a controller, only partitions led here count.
-    pub lag: Vec<(BrokerId, u64)>,
 }
 
 /// A log summary and its origin.

@@ -10,6 +10,7 @@ mod ahead;
 mod append;
 mod control;
 mod directory;
+mod elections;
 mod fetch;
 mod groups;
 mod guard;
@@ -327,6 +328,11 @@ impl Shard {
             Command::Cluster(ClusterCommand::Quorum) => self.ask_quorum(now, origin),
             Command::Cluster(ClusterCommand::Mirror(change)) => {
                 self.change_mirror(now, origin, change)
+            }
+            Command::Cluster(ClusterCommand::Pulse) => self.take_pulse(now, origin),
+            Command::Cluster(ClusterCommand::Elect(all)) => self.elect_preferred(now, origin, all),
+            Command::Cluster(ClusterCommand::ElectUnclean(wanted)) => {
+                self.elect_unclean(now, origin, *wanted)
             }
             Command::Cluster(ClusterCommand::Telemetry(client)) => {
                 let plan = telemetry::plan(&self.image, &client, self.prng.bytes16());

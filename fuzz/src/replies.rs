@@ -44,6 +44,11 @@ pub(crate) fn reply_to(command: &Command, prng: &mut Prng) -> Option<Reply> {
         Command::Cluster(ClusterCommand::Quorum) => {
             ClusterReply::Quorum(or_metadata(fails, quorum)).into()
         }
+        Command::Cluster(
+            asked @ (ClusterCommand::Pulse
+            | ClusterCommand::Elect(_)
+            | ClusterCommand::ElectUnclean(_)),
+        ) => asked.refused(MetadataError::TimedOut).into(),
         Command::Cluster(ClusterCommand::Telemetry(client)) => {
             let plan = || TelemetryPlan {
                 instance: client.instance.unwrap_or([7; 16]),

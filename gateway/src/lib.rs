@@ -44,6 +44,7 @@ mod places;
 mod process;
 mod query;
 mod records;
+mod replication;
 mod routes;
 mod security;
 mod server;

@@ -21,7 +21,7 @@ use hyper::header::{
     WWW_AUTHENTICATE,
 };
 use hyper::{Method, Request, Response};
-use tokio::time::timeout;
+use tokio::time::timeout_at;
 
 use crate::access::sessions::Scheme;
 use crate::access::{Peer, Visitor};
@@ -31,7 +31,7 @@ use crate::body::{self, Room};
 use crate::desk::Desk;
 use crate::metrics::{self, Form};
 use crate::query::{self, Query};
-use crate::{clock, console, guard, health, process, records};
+use crate::{clock, console, guard, health, process, records, replication};
 use table::{Handler, ROUTES, Route};
 
 /// How long a scrape waits for a survey. A stalled core must show up in the metrics, not block
@@ -369,11 +369,19 @@ async fn scrape(ask: Ask) -> Result<Answer, Problem> {
     process::update_meters(&desk.process, desk.state.phase(), &*desk.operator);
     let families = metrics::gather(desk.meters(), &desk.process);
     // A slow survey serves the next scrape; this one uses the previous survey.
-    let tables = timeout(SURVEY_TIME_MAX, desk.tables()).await.ok();
+    let deadline = (clock::now() + SURVEY_TIME_MAX).into();
+    let tables = timeout_at(deadline, desk.tables()).await.ok();
+    let pulse = timeout_at(deadline, replication::pulse(&ask))
+        .await
+        .ok()
+        .and_then(Result::ok);
     let tables = tables.and_then(Result::ok).or_else(|| desk.known_tables());
-    let listed = tables.map_or_else(Vec::new, |tables| {
+    let mut listed = tables.map_or_else(Vec::new, |tables| {
         metrics::survey(&ask.visitor.filter(tables), &ask.visitor.topics())
     });
+    if let Some(all) = desk.state.catalogue() {
+        listed.extend(replication::gauges(&all.replication(), pulse.as_deref()));
+    }
     let form = Form::of(&ask.accept);
     let page = metrics::write(
         (&families, &listed),

@@ -22,16 +22,25 @@ pub(super) fn plan(image: &Image) -> Vec<(TopicPartition, BrokerId)> {
         .filter(|broker| image.is_active(**broker))
         .count();
     let brokers = image.broker_ids().count();
-    let internal = image.topics().filter(|topic| topic.is_internal);
-    let topics = internal.chain(image.topics().filter(|topic| !topic.is_internal));
-    let short = topics.flat_map(|topic| {
-        let wanted = topic.factor_wanted().min(brokers);
-        topic
-            .records()
-            .filter(move |(_, state)| state.replicas.len() < wanted && has_source(state))
-    });
-    let added = short.filter_map(|(tp, state)| Some((tp, next_replica(image, tp, state)?)));
-    added.take(ADDING_MAX.saturating_sub(adding)).collect()
+    let of_kind = |is_internal: bool| -> Vec<_> {
+        let topics = image
+            .topics()
+            .filter(|topic| topic.is_internal == is_internal);
+        let short = topics.flat_map(|topic| {
+            let wanted = topic.factor_wanted().min(brokers);
+            topic
+                .records()
+                .filter(move |(_, state)| state.replicas.len() < wanted && has_source(state))
+        });
+        let added = short.filter_map(|(tp, state)| Some((tp, next_replica(image, tp, state)?)));
+        added.take(ADDING_MAX.saturating_sub(adding)).collect()
+    };
+    let internal = of_kind(true);
+    if internal.is_empty() {
+        of_kind(false)
+    } else {
+        internal
+    }
 }
 
 fn has_source(state: &PartitionState) -> bool {

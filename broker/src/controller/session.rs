@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use api::replication::Pulse;
 use model::ids::{BrokerId, MetaIndex, ShardId, TopicPartition};
 use model::time::Instant;
 
@@ -16,7 +17,7 @@ use super::cores::Cores;
 use super::message::{Ack, Heartbeat, Message, Summaries};
 use super::{Action, AgentConfig, LEASE_MAX, Note, Process, Refusal, SESSION_TIMEOUT};
 use crate::metadata::{BrokerEpoch, DAMAGE_MAX, Damage, Registration, Standing, shard_of};
-use crate::ports::{LogSummary, Notice, Pulse};
+use crate::ports::{LogSummary, Notice};
 
 /// How long a stop waits for the controller. Without a quorum no answer comes.
 const HANDOVER_MAX: Duration = Duration::from_secs(2);
@@ -238,7 +239,6 @@ impl Session {
             .filter(|(_, at)| context.now.since(*at) < SESSION_TIMEOUT);
         Pulse {
             controller: ack.and(context.quorum.leader),
-            term: context.quorum.term,
             voters: context.quorum.voters.clone(),
             unreachable: self.evidence(context).map(|(broker, _)| broker).collect(),
             lag: ack.map_or_else(|| self.cores.lag(), |(ack, _)| ack.lag.clone()),

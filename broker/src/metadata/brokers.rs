@@ -6,6 +6,7 @@
 //! Source: docs/design/controller.md#registration, KIP-631, KIP-903.
 
 use api::metadata::BrokerEndpoint;
+pub use api::replication::Standing;
 use model::ids::{BrokerId, MetaIndex, ShardId};
 
 /// Index of the entry that registered a broker's process.
@@ -31,17 +32,6 @@ pub struct BrokerState {
     pub unfit: Vec<ShardId>,
     /// `None` for a broker that has never been part of a cluster.
     pub profile: Option<Profile>,
-}
-
-/// Whether a broker serves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Standing {
-    /// It has a session with the controller.
-    Active,
-    /// It has no session, leads nothing and is in no in-sync set.
-    Fenced,
-    /// It is fenced at its own request, until it registers again.
-    Stopped,
 }
 
 /// What other brokers need to know about a broker.

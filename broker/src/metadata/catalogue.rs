@@ -11,11 +11,12 @@ use api::Catalogue;
 use api::access::{Operation, Policy, Principal, Resource};
 use api::metadata::{BrokerEndpoint, TopicKey, TopicView};
 use api::mirror::MirroredTopic;
+use api::replication::ReplicationView;
 use bytes::Bytes;
 use model::ids::{PartitionId, ShardId};
 
 use super::codec::encode_image;
-use super::view::topic_view;
+use super::view::{replication_view, topic_view};
 use super::{Image, shard_of};
 
 impl Catalogue for Image {
@@ -49,7 +50,13 @@ impl Catalogue for Image {
     }
 
     fn brokers(&self) -> Vec<BrokerEndpoint> {
-        self.brokers().cloned().collect()
+        self.registrations()
+            .map(|broker| broker.endpoint.clone())
+            .collect()
+    }
+
+    fn replication(&self) -> ReplicationView {
+        replication_view(self)
     }
 
     fn topic_count(&self) -> usize {

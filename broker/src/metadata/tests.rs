@@ -13,6 +13,7 @@ mod configuring;
 mod naming;
 mod planning;
 mod quotas;
+pub(crate) mod replicating;
 mod users;
 
 use api::metadata::{ConfigChange, ConfigOp, ConfigResource, NewTopic};
@@ -21,7 +22,7 @@ use model::ids::{BrokerId, MetaIndex, TopicId};
 use super::{Change, Image, MetadataCommand, MetadataResult, StateMachine, TopicSpec};
 use crate::config::BrokerConfig;
 
-pub(super) fn id(number: u8) -> TopicId {
+pub(crate) fn id(number: u8) -> TopicId {
     TopicId::from_bytes([number; 16])
 }
 
@@ -43,7 +44,7 @@ pub(super) fn registration(broker: u32, incarnation: u8, stop: Stop) -> Metadata
     }
 }
 
-pub(super) fn spec(name: &str, number: u8, partitions: u32) -> TopicSpec {
+pub(crate) fn spec(name: &str, number: u8, partitions: u32) -> TopicSpec {
     TopicSpec {
         name: name.to_owned(),
         id: id(number),
@@ -63,7 +64,7 @@ pub(super) fn new_topic(name: &str) -> NewTopic {
     }
 }
 
-pub(super) fn topic_change(name: &str, changes: &[(&str, ConfigOp, Option<&str>)]) -> ConfigChange {
+pub(crate) fn topic_change(name: &str, changes: &[(&str, ConfigOp, Option<&str>)]) -> ConfigChange {
     ConfigChange {
         resource: ConfigResource::Topic(name.to_owned()),
         is_replacement: false,

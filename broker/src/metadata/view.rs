@@ -7,9 +7,10 @@
 
 use api::error::MetadataError;
 use api::metadata::{MetadataView, PartitionView, TopicFilter, TopicKey, TopicView};
+use api::replication::{NodeView, ReplicationView, WeakPartition, Weakness};
 use model::ids::PartitionId;
 
-use super::{Image, TopicState, names};
+use super::{Image, PartitionState, TopicState, names};
 use crate::config::BrokerConfig;
 
 /// Answers a metadata request from an image.
@@ -41,29 +42,100 @@ pub fn metadata_view(image: &Image, config: &BrokerConfig, filter: &TopicFilter)
 /// One topic as clients see it.
 #[must_use]
 pub fn topic_view(image: &Image, topic: &TopicState) -> TopicView {
-    let partitions = (0_u32..)
-        .zip(&topic.partitions)
-        .map(|(index, state)| PartitionView {
-            partition: PartitionId::new(index),
-            leader: state.leader,
-            leader_epoch: state.leader_epoch,
-            replicas: state.replicas.clone(),
-            isr: state.isr.clone(),
-            elr: state.elr.clone(),
-            offline: state
-                .replicas
-                .iter()
-                .copied()
-                .filter(|id| !image.is_active(*id))
-                .collect(),
-            adding: state.adding.clone(),
-        })
+    let partitions = topic
+        .records()
+        .map(|(tp, state)| partition_view(image, tp.partition, state))
         .collect();
     TopicView {
         name: topic.name.clone(),
         id: topic.id,
         is_internal: topic.is_internal,
         partitions,
+    }
+}
+
+/// The state of brokers and replicas.
+#[must_use]
+pub fn replication_view(image: &Image) -> ReplicationView {
+    let nodes = image.registrations().map(|broker| NodeView {
+        endpoint: broker.endpoint.clone(),
+        standing: broker.standing,
+        unfit_cores: broker.unfit.len(),
+        leaders: 0,
+        replicas: 0,
+        in_sync: 0,
+    });
+    let mut all = ReplicationView {
+        nodes: nodes.collect(),
+        partitions: image.partition_count(),
+        ..ReplicationView::default()
+    };
+    debug_assert!(
+        all.nodes.is_sorted_by_key(|node| node.endpoint.id),
+        "the nodes can be searched"
+    );
+    for topic in image.topics() {
+        for (tp, state) in topic.records() {
+            for id in &state.replicas {
+                if let Ok(at) = all.nodes.binary_search_by_key(id, |node| node.endpoint.id) {
+                    all.nodes[at].replicas += 1;
+                    all.nodes[at].in_sync += u64::from(state.isr.contains(id));
+                    all.nodes[at].leaders += u64::from(state.leader == Some(*id));
+                }
+            }
+            let displaced = state
+                .replicas
+                .first()
+                .filter(|first| state.leader != Some(**first));
+            all.not_preferred +=
+                u64::from(displaced.is_some_and(|first| image.may_take_over(*first, tp)));
+            // A broker's audit log is down with that broker, which is a problem of its own.
+            let weakness = weakness(state)
+                .filter(|found| *found != Weakness::Offline || !topic.is_audit_log());
+            all.weak.extend(weakness.map(|weakness| WeakPartition {
+                weakness,
+                topic: topic.name.clone(),
+                view: partition_view(image, tp.partition, state),
+                holed: state.holed.clone(),
+            }));
+        }
+    }
+    all.weak
+        .sort_by_key(|one| (one.weakness, names::is_internal(&one.topic)));
+    all
+}
+
+fn weakness(state: &PartitionState) -> Option<Weakness> {
+    debug_assert!(
+        state.isr.len() <= state.replicas.len(),
+        "only replicas are in sync"
+    );
+    if state.leader.is_none() {
+        Some(Weakness::Offline)
+    } else if !state.has_min_isr() {
+        Some(Weakness::BelowMinimum)
+    } else if !state.holed.is_empty() {
+        Some(Weakness::Damaged)
+    } else {
+        (state.isr.len() < state.replicas.len()).then_some(Weakness::UnderReplicated)
+    }
+}
+
+fn partition_view(image: &Image, partition: PartitionId, state: &PartitionState) -> PartitionView {
+    PartitionView {
+        partition,
+        leader: state.leader,
+        leader_epoch: state.leader_epoch,
+        replicas: state.replicas.clone(),
+        isr: state.isr.clone(),
+        elr: state.elr.clone(),
+        offline: state
+            .replicas
+            .iter()
+            .copied()
+            .filter(|id| !image.is_active(*id))
+            .collect(),
+        adding: state.adding.clone(),
     }
 }
 

@@ -17,9 +17,10 @@ use api::access::{Denied, Operation, Proof, Resource};
 use api::audit::AuditError;
 use api::error::{GroupError, MetadataError, PartitionError, TransactionError};
 use api::metadata::{ConfigChange, ConfigResource};
+use api::replication::ElectionError;
 use api::{
-    AclReply, Command, ConfigCommand, ConfigReply, GroupReply, LoginCommand, LoginReply,
-    PartitionCommand, PartitionReply, QuotaReply, Reply, TopicCommand, TopicReply,
+    AclReply, ClusterReply, Command, ConfigCommand, ConfigReply, GroupReply, LoginCommand,
+    LoginReply, PartitionCommand, PartitionReply, QuotaReply, Reply, TopicCommand, TopicReply,
 };
 
 use super::Verdict;
@@ -125,6 +126,13 @@ pub(super) fn failures(reply: &Reply) -> Vec<Option<String>> {
         | Reply::Quota(QuotaReply::Altered(each))
         | Reply::Login(LoginReply::Altered(each))
         | Reply::Acl(AclReply::Created(each)) => each.iter().map(why).collect(),
+        Reply::Cluster(ClusterReply::ElectedUnclean(result)) => vec![why(result)],
+        Reply::Cluster(ClusterReply::Elected(Ok(each))) => {
+            let mut needed = each
+                .iter()
+                .filter(|one| !matches!(one.result, Err(ElectionError::NotNeeded(_))));
+            vec![needed.find_map(|one| why(&one.result))]
+        }
         Reply::Acl(AclReply::Deleted(each)) => each.iter().map(why).collect(),
         Reply::Partition(PartitionReply::RecordsDeleted(result)) => vec![why(result)],
         Reply::Partition(PartitionReply::TransactionEnded(result)) => vec![why(result)],

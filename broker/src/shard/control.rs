@@ -10,7 +10,7 @@ use model::time::Now;
 
 use super::stop::Phase;
 use super::{Output, Shard};
-use crate::ports::CoreMessage;
+use crate::ports::{CoreMessage, Notice};
 
 impl Shard {
     pub(super) fn handle_control(&mut self, now: Now, message: CoreMessage) {
@@ -24,6 +24,9 @@ impl Shard {
                     self.apply_changes(now, image, &changes);
                 }
                 self.report_applied(index);
+            }
+            CoreMessage::Notice(Notice::Answer { id, answer }) => {
+                self.handle_session_answer(now, id, *answer)
             }
             CoreMessage::Proposed { id, result } => self.handle_proposed(now, id, result),
             CoreMessage::Quorum { id, view } => self.handle_quorum(id, view),

@@ -12,10 +12,11 @@ use api::acl::Acl;
 use api::cluster::QuorumView;
 use api::error::MetadataError;
 use api::metadata::{NewTopic, TopicFilter, TopicKey};
+use api::replication::{Elected, UncleanPlan};
 use api::token::TokenReply;
 use api::topic::DeletedTopic;
 use api::{AclReply, ClusterReply, ConfigReply, LoginReply, Origin, QuotaReply, TopicReply};
-use model::ids::TopicId;
+use model::ids::{TopicId, TopicPartition};
 use model::time::Now;
 
 use super::{Due, Output, Shard};
@@ -23,7 +24,7 @@ use crate::deadlines::TimerId;
 use crate::metadata::{
     MetadataCommand, MetadataResult, TopicSpec, describe_created, metadata_view,
 };
-use crate::ports::{Proposal, Wish};
+use crate::ports::{Proposal, Question, Report, Wish};
 
 /// Proposals of one shard that may be unanswered: bounds memory while the control core is slow.
 const PROPOSALS_MAX: usize = 1_024;
@@ -58,10 +59,21 @@ pub(super) enum Pending {
     TransactionsTopic(Origin),
     /// With the answer that is given once the change is committed.
     Token(Origin, TokenReply),
+    Electing(Origin, Electing),
     /// A client describes the metadata quorum.
     Quorum(Origin),
     /// The shard itself wants a block.
     ProducerIds,
+}
+
+/// What an operator's command about the cluster waits for.
+#[derive(Debug)]
+pub(super) enum Electing {
+    Pulse,
+    /// With the hash that the operator accepts.
+    Logs(TopicPartition, Option<String>),
+    Preferred(Vec<Elected>),
+    Unclean(Box<UncleanPlan>),
 }
 
 /// Proposals without an answer.
@@ -80,6 +92,21 @@ impl Shard {
             "a block of ids goes to the shard itself"
         );
         self.wish(now, Wish::Change(command), pending)
+    }
+
+    /// Asks this broker's session with the controller.
+    pub(super) fn ask_session(&mut self, now: Now, question: Question, pending: Pending) {
+        debug_assert!(self.image.is_clustered(), "a lone broker has no session");
+        let report = Report::Question(self.proposals.next, question);
+        self.wish(now, Wish::Report(report), pending);
+    }
+
+    /// The request that waits for an answer; `None` if it has expired.
+    pub(super) fn take_pending(&mut self, id: u64) -> Option<Pending> {
+        let (pending, timer) = self.proposals.pending.remove(&id)?;
+        let due = self.deadlines.cancel(timer);
+        debug_assert_eq!(due, Due::Proposal(id), "the timer is this request's");
+        Some(pending)
     }
 
     /// Asks the control core to describe the quorum.
@@ -119,12 +146,9 @@ impl Shard {
         id: u64,
         result: Result<MetadataResult, MetadataError>,
     ) {
-        // Gone if it expired before.
-        let Some((pending, timer)) = self.proposals.pending.remove(&id) else {
+        let Some(pending) = self.take_pending(id) else {
             return;
         };
-        let due = self.deadlines.cancel(timer);
-        debug_assert_eq!(due, Due::Proposal(id), "the timer is this proposal's");
         match (result, pending) {
             (Ok(MetadataResult::ProducerIds(first)), Pending::ProducerIds) => {
                 self.handle_producer_ids(now, first);
@@ -146,18 +170,19 @@ impl Shard {
     }
 
     pub(super) fn handle_quorum(&mut self, id: u64, view: QuorumView) {
-        // Gone if it expired before.
-        let Some((pending, timer)) = self.proposals.pending.remove(&id) else {
+        let Some(pending) = self.take_pending(id) else {
             return;
         };
-        let due = self.deadlines.cancel(timer);
-        debug_assert_eq!(due, Due::Proposal(id), "the timer is this request's");
         assert!(
             matches!(pending, Pending::Quorum(_)),
             "only who asks for the quorum hears of it"
         );
         if let Pending::Quorum(origin) = pending {
-            let brokers = self.image.brokers().cloned().collect();
+            let brokers = self
+                .image
+                .registrations()
+                .map(|broker| broker.endpoint.clone())
+                .collect();
             self.reply(origin, ClusterReply::Quorum(Ok((view, brokers))));
         }
     }
@@ -196,6 +221,8 @@ impl Shard {
             | Pending::Mirror(_)
             | Pending::AclsDeleted(..)
             | Pending::AuditHead => 1,
+            Pending::Electing(_, Electing::Preferred(outcomes)) => outcomes.len(),
+            Pending::Electing(..) => 1,
             Pending::Create(_, topics) => topics.len(),
             Pending::Delete(_, topics) => topics.len(),
             Pending::Partitions(_, topics) => topics.len(),
@@ -215,6 +242,7 @@ impl Shard {
         let mut each = each.into_iter();
         let mut outcome = || each.next().unwrap_or(Err(MetadataError::TimedOut));
         match pending {
+            Pending::Electing(origin, step) => self.finish_electing(origin, step, outcome),
             Pending::AutoCreate(origin, filter) => self.reply_metadata(origin, &filter),
             Pending::TransactionsTopic(origin) => self.reply_transactions_topic(origin),
             Pending::Create(origin, topics) => {

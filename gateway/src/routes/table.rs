@@ -16,6 +16,7 @@ use crate::access::{Needs, On};
 use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::mirrors::requests as mirrors;
+use crate::replication::{self, elections};
 use crate::security::{acls, audit, roles, tokens, users};
 use crate::topics::CHANGE;
 use crate::{
@@ -95,6 +96,9 @@ pub(super) const ROUTES: &[Route] = &[
     route!(GET "/openapi.json" LOGIN &[], now |_| Ok(openapi::document())),
     route!(GET "/errors/{}" LOGIN &[], now |ask| explain(ask.name(0))),
     route!(GET "/v1/cluster" LOGIN &[], now |ask| Ok(Answer::json(&broker::cluster(&ask.visitor)?))),
+    route!(GET "/v1/cluster/status" SEE_CLUSTER &[], replication::status),
+    route!(POST "/v1/cluster/elections" ALTER_CLUSTER &[], elections::preferred),
+    route!(POST "/v1/cluster/elections/unclean" ALTER_CLUSTER &[], elections::unclean),
     route!(GET "/v1/cores" SEE_CLUSTER &[], now |ask| Ok(Answer::json(&broker::cores(&ask.desk)?))),
     route!(GET "/v1/events" ALTER_CLUSTER events::PARAMETERS, now list_events),
     route!(GET "/v1/history" LOGIN history::READ, now history::read),

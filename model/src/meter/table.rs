@@ -237,6 +237,41 @@ pub const GROUP_LAG: &Metric = &surveyed(
     &["group", "topic"],
     "Records between a group's committed offsets and the end of a topic. The 2,000 groups that are furthest behind have rows of their own.",
 );
+/// Whether a broker serves.
+pub const CLUSTER_ACTIVE: &Metric = &surveyed(
+    "rapidmq_cluster_broker_active",
+    (Kind::Gauge, Unit::Count, Board::Overview),
+    &["broker"],
+    "1 for a broker that serves, and 0 for one that is fenced or stopped.",
+);
+/// Which broker is the controller.
+pub const CLUSTER_CONTROLLER: &Metric = &surveyed(
+    "rapidmq_cluster_controller",
+    (Kind::Gauge, Unit::Count, Board::Overview),
+    &["broker"],
+    "1 for the controller. All values are 0 while no controller answers this broker.",
+);
+/// The leaderships of a broker.
+pub const CLUSTER_LEADERS: &Metric = &surveyed(
+    "rapidmq_cluster_leaders",
+    (Kind::Gauge, Unit::Count, Board::Overview),
+    &["broker"],
+    "Partitions that a broker leads.",
+);
+/// The lag of a broker.
+pub const CLUSTER_LAG: &Metric = &surveyed(
+    "rapidmq_cluster_lag_records",
+    (Kind::Gauge, Unit::Count, Board::Overview),
+    &["broker"],
+    "Committed records that the replicas of a broker lack.",
+);
+/// Partitions below strength.
+pub const CLUSTER_WEAK: &Metric = &surveyed(
+    "rapidmq_cluster_weak_partitions",
+    (Kind::Gauge, Unit::Count, Board::Overview),
+    &["state"],
+    "Partitions below strength, by their worst state: offline, below_minimum, damaged or under_replicated.",
+);
 
 /// The cells of one core. Each writer has an `Arc` of its own.
 #[derive(Clone, Debug, Default)]
@@ -290,6 +325,11 @@ pub fn surveys() -> impl Iterator<Item = &'static Metric> {
         TOPIC_APPENDED_BYTES,
         TOPIC_FETCHED_BYTES,
         GROUP_LAG,
+        CLUSTER_ACTIVE,
+        CLUSTER_CONTROLLER,
+        CLUSTER_LEADERS,
+        CLUSTER_LAG,
+        CLUSTER_WEAK,
     ]
     .into_iter()
 }

@@ -310,7 +310,7 @@ pub(super) fn take_profile_record(
     broker.endpoint.listeners = take_listeners(from)?;
     broker.profile = Some(take_profile(from)?);
     broker.standing = take_choice(from, &STANDINGS)?;
-    broker.standing_since = MetaIndex::new(from.u64()?);
+    broker.standing_since = MetaIndex::new(from.u64()?).max(broker.registered_at);
     broker.unfit = take_shards(from)?;
     Ok(())
 }

@@ -25,6 +25,30 @@ pub(super) fn cluster(judge: &mut Judge<'_>, command: &ClusterCommand) -> Ruling
         ClusterCommand::Quorum => needs(judge, Describe, Cluster),
         ClusterCommand::Telemetry(_) => Ok(Review::None),
         ClusterCommand::Mirror(_) => broker_only(judge),
+        ClusterCommand::Pulse => needs(judge, Describe, Cluster),
+        ClusterCommand::Elect(wanted) => {
+            let count = wanted
+                .as_ref()
+                .map_or_else(|| "all".to_owned(), |all| all.len().to_string());
+            let change = (
+                "ELECT_LEADERS",
+                Cluster.to_string(),
+                format!("partitions={count}"),
+            );
+            judge.require_changes(Alter, [change].into_iter())?;
+            Ok(Review::None)
+        }
+        ClusterCommand::ElectUnclean(wanted) => {
+            let change = wanted.accepted.iter().map(|hash| {
+                (
+                    "ELECT_UNCLEAN",
+                    format!("topic:{:.249}", wanted.topic),
+                    format!("partition={} hash={hash:.64}", wanted.partition),
+                )
+            });
+            judge.require_changes(Alter, change)?;
+            Ok(Review::None)
+        }
     }
 }
 

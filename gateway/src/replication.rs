@@ -1,0 +1,182 @@
+//! The state of the cluster, over HTTP.
+//!
+//! Owns: `/v1/cluster/status` and the cluster's metrics.
+//! Never: needs a metadata quorum, or names a topic that the visitor may not describe.
+//! Invariants: counts cover all partitions; the list of partitions is bounded.
+//! Source: docs/cluster-status.md#status.
+
+pub(crate) mod elections;
+mod findings;
+
+use api::access::{Operation, Resource};
+use api::replication::{NodeView, Pulse, ReplicationView, Standing, WeakPartition, Weakness};
+use api::{ClusterCommand, ClusterReply, Problem, Reply};
+use model::ids::BrokerId;
+use model::meter::table;
+use serde_json::{Value, json};
+
+use crate::answer::Answer;
+use crate::ask::Ask;
+use crate::broker::serving;
+use crate::metrics::Listed;
+
+/// Partitions that a status lists, worst first.
+const LISTED_MAX: usize = 1_000;
+
+const WEAKNESSES: [Weakness; 4] = [
+    Weakness::Offline,
+    Weakness::BelowMinimum,
+    Weakness::Damaged,
+    Weakness::UnderReplicated,
+];
+
+/// `GET /v1/cluster/status`.
+///
+/// # Errors
+/// The broker does not serve yet, or no core answers.
+pub(crate) async fn status(ask: Ask) -> Result<Answer, Problem> {
+    let serving = serving(&ask.desk)?;
+    let pulse = pulse(&ask).await?;
+    let view = ask
+        .desk
+        .state
+        .catalogue()
+        .ok_or_else(Ask::no_answer)?
+        .replication();
+    let mut partitions = json!({ "total": view.partitions, "not_preferred": view.not_preferred });
+    for weakness in WEAKNESSES {
+        partitions[word(weakness)] = count(&view, weakness).into();
+    }
+    let visible = view.weak.iter().filter(|one| {
+        ask.visitor
+            .may(Operation::Describe, Resource::Topic(&one.topic))
+    });
+    let problems = findings::of(&view, &pulse).into_iter();
+    Ok(Answer::json(&json!({
+        "cluster": serving.cluster,
+        "broker": serving.broker.get(),
+        "controller": pulse.controller.map(BrokerId::get),
+        "voters": numbers(&pulse.voters),
+        "nodes": view.nodes.iter().map(|one| node(one, &pulse)).collect::<Value>(),
+        "partitions": partitions,
+        "below_strength": visible.take(LISTED_MAX).map(partition).collect::<Value>(),
+        "problems": problems.map(|(what, fix)| json!({ "what": what, "fix": fix })).collect::<Value>(),
+    })))
+}
+
+/// The soft state of the cluster. For a lone broker no core is asked.
+///
+/// # Errors
+/// No core answers.
+pub(crate) async fn pulse(ask: &Ask) -> Result<Box<Pulse>, Problem> {
+    if ask
+        .desk
+        .state
+        .catalogue()
+        .is_some_and(|all| all.brokers().len() == 1)
+    {
+        return Ok(Box::new(Pulse::alone(serving(&ask.desk)?.broker)));
+    }
+    match ask.visitor.cores()?.ask(ClusterCommand::Pulse).await? {
+        Reply::Cluster(ClusterReply::Pulse(pulse)) => Ok(pulse?),
+        _ => Err(Ask::no_answer()),
+    }
+}
+
+/// The cluster's metrics. Those that need the pulse are left out without it.
+pub(crate) fn gauges(view: &ReplicationView, pulse: Option<&Pulse>) -> Vec<Listed> {
+    let of_nodes = |metric, value: &dyn Fn(&NodeView) -> u64| Listed {
+        metric,
+        values: view
+            .nodes
+            .iter()
+            .map(|node| (vec![node.endpoint.id.to_string()], value(node)))
+            .collect(),
+    };
+    let weak = WEAKNESSES.map(|weakness| (vec![word(weakness).to_owned()], count(view, weakness)));
+    let mut listed = vec![
+        of_nodes(table::CLUSTER_ACTIVE, &|node| {
+            (node.standing == Standing::Active).into()
+        }),
+        of_nodes(table::CLUSTER_LEADERS, &|node| node.leaders),
+        Listed {
+            metric: table::CLUSTER_WEAK,
+            values: weak.into(),
+        },
+    ];
+    if let Some(pulse) = pulse {
+        listed.push(of_nodes(table::CLUSTER_CONTROLLER, &|node| {
+            (pulse.controller == Some(node.endpoint.id)).into()
+        }));
+        listed.push(of_nodes(table::CLUSTER_LAG, &|node| lag(node, pulse)));
+    }
+    listed
+}
+
+fn node(node: &NodeView, pulse: &Pulse) -> Value {
+    let id = node.endpoint.id;
+    let state = match node.standing {
+        Standing::Stopped => "stopped",
+        Standing::Fenced => "fenced",
+        Standing::Active if pulse.unreachable.contains(&id) => "unreachable",
+        Standing::Active if node.unfit_cores > 0 => "stalled",
+        Standing::Active => "active",
+    };
+    let role = match pulse.voters.contains(&id) {
+        _ if pulse.controller == Some(id) => "controller",
+        true => "voter",
+        false => "observer",
+    };
+    json!({
+        "id": id.get(),
+        "host": node.endpoint.host,
+        "port": node.endpoint.port,
+        "state": state,
+        "role": role,
+        "leaders": node.leaders,
+        "replicas": node.replicas,
+        "in_sync": node.in_sync,
+        "lag": lag(node, pulse),
+    })
+}
+
+fn partition(weak: &WeakPartition) -> Value {
+    json!({
+        "topic": weak.topic,
+        "partition": weak.view.partition.get(),
+        "state": word(weak.weakness),
+        "leader": weak.view.leader.map(BrokerId::get),
+        "replicas": numbers(&weak.view.replicas),
+        "in_sync": numbers(&weak.view.isr),
+        "eligible": numbers(&weak.view.elr),
+        "damaged": numbers(&weak.holed),
+    })
+}
+
+fn lag(node: &NodeView, pulse: &Pulse) -> u64 {
+    let found = pulse
+        .lag
+        .iter()
+        .find(|(broker, _)| *broker == node.endpoint.id);
+    found.map_or(0, |(_, records)| *records)
+}
+
+fn count(view: &ReplicationView, weakness: Weakness) -> u64 {
+    view.weak
+        .iter()
+        .filter(|one| one.weakness == weakness)
+        .count() as u64
+}
+
+const fn word(weakness: Weakness) -> &'static str {
+    match weakness {
+        Weakness::Offline => "offline",
+        Weakness::BelowMinimum => "below_minimum",
+        Weakness::Damaged => "damaged",
+        Weakness::UnderReplicated => "under_replicated",
+    }
+}
+
+fn numbers(brokers: &[BrokerId]) -> Value {
+    brokers.iter().map(|broker| broker.get()).collect()
+}

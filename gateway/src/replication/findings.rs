@@ -1,0 +1,161 @@
+//! The problems of a cluster, each with its remedy.
+//!
+//! Owns: their wording and order.
+//! Never: names a topic, or gives a line to each partition or broker.
+//! Invariants: a cluster without findings has a controller, and all its replicas are in sync.
+//! Source: docs/cluster-status.md#status.
+
+use std::collections::BTreeSet;
+
+use api::replication::{NodeView, Pulse, ReplicationView, Standing, WeakPartition, Weakness};
+use model::ids::BrokerId;
+
+/// What is wrong, and what to do.
+type Finding = (String, String);
+
+const UNCLEAN: &str = "rapidmq cluster elect --unclean TOPIC/PARTITION";
+
+/// The findings, most urgent first.
+pub(super) fn of(view: &ReplicationView, pulse: &Pulse) -> Vec<Finding> {
+    let quorum = pulse.controller.is_none().then(|| {
+        let (voters, needed) = (
+            named(pulse.voters.iter().copied()),
+            pulse.voters.len() / 2 + 1,
+        );
+        (
+            "no controller answers: leaders cannot change, and this view may be old".to_owned(),
+            format!(
+                "{needed} of the voters ({voters}) must run and reach each other and this broker"
+            ),
+        )
+    });
+    let pair = (view.nodes.len() == 2).then(|| {
+        (
+            "a cluster of two brokers tolerates no failure".to_owned(),
+            "add a third: rapidmq cluster invite".to_owned(),
+        )
+    });
+    let all = [quorum]
+        .into_iter()
+        .chain(of_partitions(view))
+        .chain(of_nodes(view, pulse))
+        .chain([pair]);
+    all.flatten().collect()
+}
+
+fn of_partitions(view: &ReplicationView) -> [Option<Finding>; 4] {
+    let with = |weakness| view.weak.iter().filter(move |one| one.weakness == weakness);
+    let is_awaited = |one: &WeakPartition, id: &BrokerId| {
+        one.view.elr.contains(id) && one.view.offline.contains(id)
+    };
+    let (waiting, lost): (Vec<_>, Vec<_>) = with(Weakness::Offline)
+        .partition(|one| one.view.replicas.iter().any(|id| is_awaited(one, id)));
+    let (short, damaged): (Vec<_>, Vec<_>) = (
+        with(Weakness::BelowMinimum).collect(),
+        with(Weakness::Damaged).collect(),
+    );
+    let finding = |all: &[&WeakPartition], what: &str, fix| {
+        (!all.is_empty()).then(|| (format!("{} partition(s) {what}", all.len()), fix))
+    };
+    let awaited = replicas(&waiting, is_awaited);
+    let missing = replicas(&short, |one, id| !one.view.isr.contains(id));
+    let holed = replicas(&damaged, |one, id| one.holed.contains(id));
+    [
+        finding(
+            &waiting,
+            "have no leader: their complete replicas are down",
+            format!("start {awaited}; if that is impossible: {UNCLEAN}"),
+        ),
+        finding(
+            &lost,
+            "have no leader: no replica is known to be complete",
+            format!("if this lasts, see what an election would lose: {UNCLEAN}"),
+        ),
+        finding(
+            &short,
+            "refuse acks=all: too few replicas are in sync",
+            format!("bring back {missing}, or lower min.insync.replicas"),
+        ),
+        finding(
+            &damaged,
+            "have a replica with unreadable records",
+            format!("check the disk of {holed}; replace it only while another replica is intact"),
+        ),
+    ]
+}
+
+fn of_nodes(view: &ReplicationView, pulse: &Pulse) -> [Option<Finding>; 5] {
+    let finding = |applies: &dyn Fn(&NodeView) -> bool, what: &str, fix: &str| {
+        let ids: Vec<_> = view
+            .nodes
+            .iter()
+            .filter(|node| applies(node))
+            .map(|node| node.endpoint.id)
+            .collect();
+        (!ids.is_empty()).then(|| {
+            (
+                format!("{}: {what}", named(ids.into_iter())),
+                fix.to_owned(),
+            )
+        })
+    };
+    let led = || {
+        view.weak
+            .iter()
+            .filter(|one| one.view.leader.is_some())
+            .map(|one| &one.view)
+    };
+    let is_behind = |id| led().any(|one| one.replicas.contains(&id) && !one.isr.contains(&id));
+    let is_active = |node: &NodeView| node.standing == Standing::Active;
+    let start = "start the process; if it runs, check its log and the network to its peer port";
+    [
+        finding(
+            &|node| node.standing == Standing::Fenced,
+            "down, or cut off from the controller",
+            start,
+        ),
+        finding(
+            &|node| is_active(node) && pulse.unreachable.contains(&node.endpoint.id),
+            "not reachable from this broker",
+            start,
+        ),
+        finding(
+            &|node| node.standing == Standing::Stopped,
+            "stopped",
+            "start the process again before you stop another",
+        ),
+        finding(
+            &|node| node.unfit_cores > 0,
+            "a core or the disk stalls",
+            "check the load and the disk of the machine",
+        ),
+        finding(
+            &|node| is_active(node) && is_behind(node.endpoint.id),
+            "replicas are catching up",
+            "wait; if the lag does not fall, check the log, the disk and the network",
+        ),
+    ]
+}
+
+fn replicas(
+    partitions: &[&WeakPartition],
+    applies: impl Fn(&WeakPartition, &BrokerId) -> bool,
+) -> String {
+    named(partitions.iter().flat_map(|one| {
+        one.view
+            .replicas
+            .iter()
+            .copied()
+            .filter(|id| applies(one, id))
+    }))
+}
+
+fn named(brokers: impl Iterator<Item = BrokerId>) -> String {
+    let ids: Vec<String> = brokers
+        .collect::<BTreeSet<_>>()
+        .iter()
+        .map(BrokerId::to_string)
+        .collect();
+    let noun = if ids.len() == 1 { "broker" } else { "brokers" };
+    format!("{noun} {}", ids.join(", "))
+}
