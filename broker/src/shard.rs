@@ -449,6 +449,8 @@ impl Shard {
             StoreEvent::Advanced(log) => self.handle_advanced(now, log),
             StoreEvent::Readable(log) => self.handle_readable(log),
             StoreEvent::LogStartMoved(log) => self.handle_log_start_moved(log),
+            // Only a replicated log has these events.
+            StoreEvent::Cut(_) | StoreEvent::Holed(_) => {}
             StoreEvent::Alarm(alarm) => self.outputs.push_back(Output::Alarm(alarm)),
         }
     }

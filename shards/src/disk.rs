@@ -188,6 +188,7 @@ impl DirectDisk {
             | FileOp::Remove { .. }
             | FileOp::Truncate { .. }
             | FileOp::Compact(_)
+            | FileOp::Cut(_)
             | FileOp::Space => Target::Path,
         };
         let request = FileRequest {

@@ -12,6 +12,7 @@ pub(super) mod spares;
 use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
+use model::batch::batch_len;
 use model::invariant;
 use model::offset::Offset;
 use model::time::Instant;
@@ -154,6 +155,36 @@ impl CachedBlock {
         }
         debug_assert!(next <= upto.max(from), "a read stops at its upper bound");
         (added, next)
+    }
+
+    /// Adds one slice to `out`: the batches of one piece from `from` on, for as long as `take` accepts their lengths. It
+    /// includes the empty batches that consumers skip. Returns the offset after the slice, if there is one.
+    pub(crate) fn read_verbatim(
+        &self,
+        from: Offset,
+        take: &mut impl FnMut(usize) -> bool,
+        out: &mut Records,
+    ) -> Option<Offset> {
+        let batches = self.batches_from(from);
+        let first = batches.first()?;
+        let piece = self.pieces.get(first.piece)?;
+        let (mut end, mut next) = (first.start, None);
+        for batch in batches
+            .iter()
+            .take_while(|batch| batch.piece == first.piece)
+        {
+            debug_assert!(batch.start == end, "the batches of a piece are adjacent");
+            let Some(len) = piece.get(end..).and_then(batch_len) else {
+                invariant!("a cached batch was verified")
+            };
+            if !take(len) {
+                break;
+            }
+            end += len;
+            next = Some(batch.last.next());
+        }
+        out.extend(next.map(|_| piece.slice(first.start..end)));
+        next
     }
 
     fn slice(&self, piece: usize, start: usize, end: usize) -> Bytes {

@@ -229,6 +229,11 @@ impl<D: Disk> Checker<'_, D> {
             self.findings.push(finding(Severity::Note, what));
         }
         for log in walk.state.logs.values() {
+            if log.replica.is_lossy {
+                let what = "this replica lost its newest records and has not copied them from its leader yet";
+                self.findings
+                    .push(Finding::new(Severity::Note, path, what).of(log.tp));
+            }
             for hole in log.holes.ranges() {
                 let what = "an earlier start found these offsets unreadable";
                 let lost = Finding::new(Severity::Damage, path, what).of(log.tp);

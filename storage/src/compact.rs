@@ -13,7 +13,7 @@ mod progress;
 mod reading;
 mod sieve;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use model::batch::BatchError;
 use model::ids::{ProducerEpoch, ProducerId, TopicPartition};
@@ -68,9 +68,11 @@ pub struct Job {
     /// Last offsets of the newest batch of each idempotent producer: its sequence must not be forgotten.
     pub newest: BTreeSet<Offset>,
     /// Producers without a batch in their newest epoch. Their marker must stay, because it fences older epochs.
-    pub fenced: BTreeMap<ProducerId, ProducerEpoch>,
+    pub fenced: BTreeSet<(ProducerId, ProducerEpoch)>,
     /// How long a tombstone stays after the compaction that first saw it, ms.
     pub tombstones_ms: u64,
+    /// Tombstones and markers stay from this offset on, because another replica may still have the records that they decide.
+    pub purge_upto: Offset,
     /// The maximum size of a new segment, unless a single old one is larger.
     pub segment_bytes: u64,
     /// The maximum total size of the new segments. The rest waits for the next job.

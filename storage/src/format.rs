@@ -9,6 +9,7 @@
 pub mod chain;
 pub mod checksum;
 pub mod compacted;
+pub mod cut;
 pub mod ends;
 pub mod frame;
 pub mod index_file;

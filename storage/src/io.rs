@@ -19,6 +19,7 @@ pub use memory::{AMPLE_BYTES, MemoryIo};
 
 use crate::buffers::Pieces;
 use crate::compact::Job;
+use crate::cut::{CutJob, CutResult};
 use crate::disk::IoError;
 use crate::ids::{FileKey, IoId};
 use crate::log::SealedSegment;
@@ -126,6 +127,8 @@ pub enum FileOp {
     },
     /// Run a compaction; see [`compact`](crate::compact()). It takes long and must not delay other operations.
     Compact(Box<Job>),
+    /// Run the file work of a truncation. A follower waits for it, so it must not wait for a compaction.
+    Cut(Box<CutJob>),
     /// Report free and total bytes of the file system.
     Space,
 }
@@ -144,6 +147,8 @@ pub enum IoOutcome {
     },
     /// `Compact`: the new segments. They are durable, but the manifest does not name them yet.
     Compacted(Vec<SealedSegment>),
+    /// `Cut`: the result, which the manifest does not have yet.
+    Cut(Box<CutResult>),
     /// `Space`.
     Space {
         /// Bytes free for this process.

@@ -211,6 +211,15 @@ impl Journal {
         }
     }
 
+    /// Stops repeating where a log ended, because it was cut.
+    pub(crate) fn forget_end(&mut self, id: LogId) {
+        assert!(
+            !self.carried.contains_key(&id),
+            "a cut waits until recovered batches are written again"
+        );
+        self.recent.forget_log(id);
+    }
+
     /// Retires all files once every segment is sealed. Returns the clean marker when no file is left.
     pub(crate) fn try_finish(&mut self, shared: &mut Shared) -> Option<Record> {
         assert!(

@@ -2,7 +2,7 @@
 //!
 //! Owns: on-disk format, journal, segments, manifest, indexes, recovery verdicts, retention plans.
 //! Never: performs I/O except through the [`disk::Disk`] trait at start and in `check`; reads a clock.
-//! Invariants: I1 to I13 of docs/design/storage.md#invariants.
+//! Invariants: I1 to I16 of docs/design/storage.md#invariants.
 //! Source: docs/design/storage.md#layout, ADR-0004.
 //!
 //! Each module imports only modules above it in this table.
@@ -14,11 +14,13 @@
 //! | [`log`] | One partition in memory: offsets, write buffer, segment list, producers. |
 //! | [`disk`], [`mod@compact`] | Blocking file access, and the compaction job that uses it. |
 //! | [`recovery`], [`check`] | Reading a data directory at start and offline. |
+//! | [`cut`] | The job that splits a segment for a truncation. |
 //! | [`io`], `config` | The I/O of a running store, free space, the watchdog, and their limits. |
 //! | `manifest`, `cache`, `schedule`, `shared` | The services that the next three parts share. |
 //! | `journal` | Group commit and the journal files. |
 //! | `segments` | Flushing, sealing, retention and the replacement of segments. |
 //! | `read` | Fetches and timestamp lookups. |
+//! | `cuts` | Truncating a follower's log and starting it over. |
 //! | [`store`] | The state machine that joins the parts. |
 #![forbid(unsafe_code)]
 
@@ -27,6 +29,8 @@ mod cache;
 pub mod check;
 pub mod compact;
 mod config;
+pub mod cut;
+mod cuts;
 pub mod disk;
 pub mod format;
 mod ids;
@@ -47,5 +51,8 @@ pub use disk::{IoError, Workshop};
 pub use ids::{FileKey, IoId, LogId};
 pub use io::alarm::{Alarm, SpaceLevel, SpaceLimit, SpaceLimits, StallLimits};
 pub use io::{FileOp, Io, IoOutcome};
-pub use log::{Admit, Compaction, Durability, LogConfig, ReadOutcome, TimeLookup};
+pub use log::{
+    Admit, Compaction, Durability, Election, Gap, Health, LogConfig, LogSummary, ORIGIN_BYTES_MAX,
+    Origin, ReadOutcome, Refusal, ReplicaRead, Role, TimeLookup,
+};
 pub use store::{Appended, Store, StoreConfig, StoreEvent};

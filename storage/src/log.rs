@@ -2,7 +2,7 @@
 //!
 //! Owns: configuration, read outcomes, producer admission verdicts.
 //! Never: performs I/O.
-//! Invariants: log start <= stored end <= log end, and durable end <= stored end. All four only grow.
+//! Invariants: log start <= stored end <= log end, and durable end <= stored end. Only a cut lowers any of them.
 //! Source: docs/design/storage.md#write-path, docs/design/storage.md#layout.
 
 mod append;
@@ -10,10 +10,12 @@ mod checkpoint;
 pub mod epochs;
 pub mod index;
 pub mod producers;
+mod replica;
 mod sealed;
 pub(crate) mod segment;
 pub(crate) mod state;
 pub(crate) mod table;
+mod terms;
 pub mod transactions;
 pub(crate) mod write_buffer;
 
@@ -23,6 +25,9 @@ use model::offset::{LeaderEpoch, Offset};
 use smallvec::SmallVec;
 
 pub use sealed::SealedSegment;
+pub use terms::{
+    Election, Gap, Health, LogSummary, ORIGIN_BYTES_MAX, Origin, Refusal, ReplicaRead, Role,
+};
 
 /// When an append counts as stored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

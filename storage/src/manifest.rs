@@ -6,7 +6,10 @@
 //! old one gets `Switched`, and takes records only after that. An idle manifest ends with one mark group.
 //! Source: docs/design/storage.md#layout, docs/design/storage.md#invariants (I5 to I8), docs/design/recovery.md#verdicts.
 
+mod replica;
+
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -34,6 +37,9 @@ pub(crate) const MARK_AFTER: Duration = Duration::from_millis(5);
 /// The idle time after which an outstanding cross mark gets a group of its own.
 pub(crate) const CROSS_MARK_AFTER: Duration = Duration::from_secs(1);
 
+/// The maximum number of records that must be in one group. A file with room for any record has room for this many.
+const JOINED_MAX: u64 = BLOCK / RECORD_BYTES_MAX;
+
 /// One block.
 const BLOCK: u64 = BLOCK_BYTES as u64;
 
@@ -52,6 +58,8 @@ pub(crate) enum Then {
     Remove(Vec<String>),
     /// The zeros after the end of a sealed segment are trimmed.
     Trim(SegmentAt),
+    /// The cut of the log is complete.
+    Cut(LogId),
     /// The orderly stop is complete.
     Stopped,
 }
@@ -146,6 +154,8 @@ pub(crate) struct Manifest {
     is_open: bool,
     successor: Successor,
     queue: VecDeque<Record>,
+    /// The numbers of the queued records that must be in one group with the next record.
+    joined: VecDeque<Range<u64>>,
     /// Number of the newest record ever queued; records count from 1.
     newest_record: u64,
     durable_record: u64,
@@ -188,6 +198,7 @@ impl Manifest {
             is_open: false,
             successor: Successor::None,
             queue: VecDeque::new(),
+            joined: VecDeque::new(),
             newest_record: 0,
             durable_record: 0,
             inflight_record: None,
@@ -218,8 +229,26 @@ impl Manifest {
     /// Queues a record with a follow-up. Returns the record's number.
     pub(crate) fn push_then(&mut self, record: Record, then: Then) -> u64 {
         let number = self.push(record);
-        self.thens.push_back((number, then));
+        self.then(then);
         number
+    }
+
+    /// Adds a follow-up to the record that was just queued.
+    pub(crate) fn then(&mut self, then: Then) {
+        assert!(
+            !self.queue.is_empty(),
+            "a follow-up waits for a queued record"
+        );
+        self.thens.push_back((self.newest_record, then));
+    }
+
+    /// Keeps the queued records from number `first` on in one group, so that a crash leaves all of them or none.
+    pub(crate) fn join_from(&mut self, first: u64) {
+        assert!(
+            self.newest_record - first < JOINED_MAX,
+            "joined records fit any group"
+        );
+        self.joined.push_back(first..self.newest_record);
     }
 
     /// Every record up to this number is durable.
@@ -430,10 +459,18 @@ impl Manifest {
             self.inflight_record.is_none(),
             "one manifest group is in flight at a time"
         );
-        let count = self.queue.len().min(self.fitting_records());
+        let mut count = self.queue.len().min(self.fitting_records());
         if count == 0 {
             return;
         }
+        while self
+            .joined
+            .iter()
+            .any(|joined| joined.contains(&(self.durable_record + count as u64)))
+        {
+            count -= 1;
+        }
+        assert!(count > 0, "joined records fit any group");
         self.write_records(outbox, count);
         let waiting = u64::try_from(self.queue.len()).unwrap_or(u64::MAX);
         self.inflight_record = Some(self.newest_record - waiting);
@@ -610,6 +647,7 @@ impl Manifest {
             "records become durable in order"
         );
         self.durable_record = number;
+        self.joined.retain(|joined| joined.end > number);
         while let Some((_, then)) = self.thens.pop_front_if(|(after, _)| *after <= number) {
             self.ready.push_back(then);
         }

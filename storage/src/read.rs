@@ -8,6 +8,7 @@
 mod blocks;
 mod index_load;
 mod lookup;
+mod verbatim;
 mod verify;
 
 use std::collections::VecDeque;

@@ -19,8 +19,8 @@
 //! | lost, hole | The results of damage: durable groups are lost, and their offsets form a hole. |
 //!
 //! A table of cases stands above each function that decides them: `judge_end` in `manifest_walk`, `find_sign` in
-//! `lost_records`, `judge_gaps` in `journal_scan`, `pass_damage` in `segment_walk`, `scan_segment` in `log_scan` and
-//! `apply_entry` in `replay`.
+//! `lost_records`, `judge_gaps` in `journal_scan`, `pass_damage` in `segment_walk`, `scan_segment` in `log_scan`,
+//! `apply_entry` in `replay` and `judge` in `replica`.
 
 pub(crate) mod examine;
 pub(crate) mod failure;
@@ -43,7 +43,8 @@ pub(crate) mod producer_rebuild;
 pub mod recover;
 pub mod recovered;
 pub(crate) mod replay;
-mod rescue;
+mod replica;
+pub(crate) mod rescue;
 pub(crate) mod segment_batches;
 mod segment_walk;
 mod stream;

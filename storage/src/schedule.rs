@@ -50,6 +50,10 @@ pub enum StoreEvent {
     Readable(LogId),
     /// Retention or DeleteRecords moved the log start.
     LogStartMoved(LogId),
+    /// A truncation, a start-over or a skipped gap is complete and durable.
+    Cut(LogId),
+    /// A replicated log has a new hole.
+    Holed(LogId),
     /// A condition that an operator must know about.
     Alarm(Alarm),
 }
@@ -376,7 +380,13 @@ impl Schedule {
                     log.listed.is_readable = false;
                 }
             }
-            StoreEvent::LogStartMoved(_) | StoreEvent::Alarm(_) => {}
+            StoreEvent::Cut(id) => {
+                if let Some(replica) = logs.get_mut(&id).and_then(|log| log.replica.as_mut()) {
+                    assert!(replica.is_cutting, "a cut ends once");
+                    replica.is_cutting = false;
+                }
+            }
+            StoreEvent::Holed(_) | StoreEvent::LogStartMoved(_) | StoreEvent::Alarm(_) => {}
         }
         Some(event)
     }

@@ -31,6 +31,8 @@ use crate::ids::{FileKey, LogId, SegmentAt, SegmentKey};
 use crate::log::SealedSegment;
 use crate::log::segment::{Segment, SegmentPhase};
 use crate::log::table::Logs;
+use crate::manifest::Then;
+use crate::shared::Shared;
 use derived::DerivedFiles;
 use open_files::OpenFiles;
 
@@ -121,6 +123,38 @@ impl Segments {
             .iter()
             .map(|sealed| adopt_segment(now, self.new_key(), sealed));
         logs.live_mut(id).missing.extend(missing);
+    }
+
+    /// Adds a segment that a cut has shortened or written to the end of its log, and to the manifest.
+    pub(crate) fn add_sealed(
+        &mut self,
+        shared: &mut Shared,
+        now: Now,
+        id: LogId,
+        made: &SealedSegment,
+    ) {
+        let mut segment = adopt_segment(now, self.new_key(), made);
+        segment.is_end_known = false;
+        let at = SegmentAt {
+            log: id,
+            segment: segment.key,
+        };
+        let mut records = Vec::new();
+        segment.checkpoint(id, &mut records);
+        for record in records {
+            shared.manifest.push(record);
+        }
+        shared.manifest.then(Then::Trim(at));
+        let segments = &mut shared.logs.live_mut(id).segments;
+        assert!(
+            segments
+                .back()
+                .is_none_or(|newest| newest.upto <= made.base),
+            "segments do not overlap"
+        );
+        segments.push_back(segment);
+        self.derived.write_index(shared, at);
+        self.derived.account_index(&mut shared.logs, at);
     }
 
     /// The writer of indexes and producer snapshots.

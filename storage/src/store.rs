@@ -11,6 +11,7 @@ mod lifecycle;
 mod open;
 mod prefetch;
 mod queries;
+mod replica;
 mod stop;
 
 use std::num::NonZeroU64;
@@ -20,6 +21,7 @@ use model::offset::Offset;
 use model::time::{Instant, Now};
 
 use crate::buffers::arena::Arena;
+use crate::cuts::{Cuts, Parts};
 use crate::format::manifest::Record;
 use crate::io::Io;
 use crate::io::watchdog::Watchdog;
@@ -57,6 +59,7 @@ pub struct Store {
     reader: Reader,
     retention: RetentionCursor,
     compactor: Compactor,
+    cuts: Cuts,
     watchdog: Watchdog,
     arena: Arena,
     stop: StopPhase,
@@ -66,6 +69,10 @@ impl Store {
     /// Starts the writes that the inputs of this round have asked for. The shell calls it once per round, after all inputs.
     pub fn close_round(&mut self, now: Now) {
         self.proceed_stop(now);
+        if self.cuts.is_draining() {
+            let (cuts, mut parts) = self.cuts(now);
+            cuts.close_round(&mut parts);
+        }
         // Segments go first, so that the journal skips the batches that they take. Both may queue manifest records.
         self.segments
             .close_round(&mut self.shared, &mut self.journal, now);
@@ -148,6 +155,15 @@ impl Store {
     fn clean_next_logs(&mut self, now: Now) {
         self.compactor.update_meter(&self.shared.meters);
         let clean = |shared: &mut Shared, wall_ms, id| {
+            let log = shared.logs.live_mut(id);
+            if log.is_cutting() {
+                return;
+            }
+            // On a full device, the room in the manifest is kept for deletions.
+            if log.replica.is_some() && shared.space.may_allocate() {
+                log.note_cleaned(shared.manifest.durable_record());
+                shared.manifest.update_replica(log);
+            }
             self.segments
                 .apply_retention(shared, &mut self.journal, (now, wall_ms), id);
             self.compactor.try_start_job(shared, (now, wall_ms), id);
@@ -182,6 +198,17 @@ impl Store {
             manifest.hasten_mark_group();
         }
         manifest.schedule_mark_group(outbox, now.instant);
+    }
+
+    /// The cuts, and the parts that they borrow.
+    fn cuts(&mut self, now: Now) -> (&mut Cuts, Parts<'_>) {
+        let parts = Parts {
+            shared: &mut self.shared,
+            segments: &mut self.segments,
+            journal: &mut self.journal,
+            now,
+        };
+        (&mut self.cuts, parts)
     }
 
     /// The reader, and the parts that it borrows.

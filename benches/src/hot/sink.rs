@@ -40,7 +40,9 @@ impl Sink {
                 Ok(len) => IoOutcome::Done { len },
                 Err(error) => IoOutcome::Failed(error),
             },
-            FileOp::Load { .. } | FileOp::Compact(_) => IoOutcome::Failed(IoError::NotFound),
+            FileOp::Load { .. } | FileOp::Compact(_) | FileOp::Cut(_) => {
+                IoOutcome::Failed(IoError::NotFound)
+            }
             FileOp::Space => IoOutcome::Space {
                 free: FREE,
                 total: 2 * FREE,

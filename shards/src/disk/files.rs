@@ -147,6 +147,10 @@ fn attempt(root: &Path, op: &FileOp, target: &Target) -> io::Result<Done> {
             let made = compact(&mut disk, job).map_err(errno_of)?;
             Ok((IoOutcome::Compacted(made), None))
         }
+        FileOp::Cut(job) => {
+            let mut disk = FsDisk::of_running(root, &compact::Progress::default());
+            Ok((IoOutcome::Cut(job.run(&mut disk).map_err(errno_of)?), None))
+        }
         FileOp::Space => {
             let (free, total) = space(root)?;
             Ok((IoOutcome::Space { free, total }, None))

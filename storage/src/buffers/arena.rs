@@ -108,8 +108,21 @@ impl Arena {
         if batch.len() >= COPY_BELOW_BYTES {
             return batch.freeze();
         }
+        self.copy(&batch)
+    }
+
+    /// Keeps a batch that shares its buffer with others.
+    pub(crate) fn keep_shared(&mut self, batch: Bytes) -> Bytes {
+        if batch.len() >= COPY_BELOW_BYTES {
+            return batch;
+        }
+        self.copy(&batch)
+    }
+
+    #[inline]
+    fn copy(&mut self, batch: &[u8]) -> Bytes {
         let chunk = self.chunks.with_room(batch.len());
-        chunk.extend_from_slice(&batch);
+        chunk.extend_from_slice(batch);
         chunk.split().freeze()
     }
 }

@@ -39,7 +39,12 @@ pub(crate) fn check_files<D: Disk>(
         }
     }
     for entry in disk.list(QUARANTINE).in_file(QUARANTINE)? {
-        let what = "an earlier start set this damaged file aside";
+        let what = match entry.name.rsplit_once('.') {
+            Some((_, "cut")) => {
+                "an unclean election removed these committed batches; delete the file when you no longer need them"
+            }
+            Some(_) | None => "an earlier start set this damaged file aside",
+        };
         let path = format!("{QUARANTINE}/{}", entry.name);
         findings.push(Finding::new(Severity::Note, path, what));
     }

@@ -112,7 +112,8 @@ impl<'j> Sieve<'j> {
 
     /// The verdict on a batch.
     pub(super) fn judge_batch(&mut self, info: &BatchInfo, batch: &[u8]) -> Result<Fate, IoError> {
-        if info.base_offset >= self.upto || self.is_fence(info) {
+        let is_needed_marker = info.is_control && !self.may_purge(info.base_offset);
+        if info.base_offset >= self.upto || self.is_fence(info) || is_needed_marker {
             return Ok(Fate::Same);
         }
         if info.end_offset() == self.end {
@@ -165,7 +166,7 @@ impl<'j> Sieve<'j> {
     /// Whether the batch is the only marker that fences its producer's older epochs.
     fn is_fence(&self, info: &BatchInfo) -> bool {
         let producer = info.producer.filter(|_| info.is_control);
-        producer.is_some_and(|one| self.job.fenced.get(&one.id) == Some(&one.epoch))
+        producer.is_some_and(|one| self.job.fenced.contains(&(one.id, one.epoch)))
     }
 
     fn stays(&self, info: &BatchInfo, record: &Record<'_>) -> bool {
@@ -184,7 +185,12 @@ impl<'j> Sieve<'j> {
     /// Whether a tombstone at this offset has outlived `delete.retention.ms`.
     fn is_over(&self, offset: Offset) -> bool {
         let at = self.seen.partition_point(|seen| seen.upto <= offset);
-        self.seen.get(at).is_some_and(|seen| self.is_past(seen))
+        self.may_purge(offset) && self.seen.get(at).is_some_and(|seen| self.is_past(seen))
+    }
+
+    /// Whether every replica has applied the tombstone or marker at this offset.
+    fn may_purge(&self, offset: Offset) -> bool {
+        offset < self.job.purge_upto
     }
 
     fn leave_sequence(&self, info: &BatchInfo, batch: &[u8]) -> Fate {

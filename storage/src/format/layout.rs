@@ -22,7 +22,7 @@ pub const SUPERBLOCK_A: &str = "superblock.a";
 pub const SUPERBLOCK_B: &str = "superblock.b";
 /// The directory of all partitions.
 pub const PARTITIONS: &str = "p";
-/// The directory for damaged files that recovery set aside.
+/// The directory for damaged files that recovery set aside, and for committed batches that were cut off.
 pub const QUARANTINE: &str = "quarantine";
 
 /// Directory of one core.
@@ -96,6 +96,13 @@ pub fn snapshot_path(tp: TopicPartition, upto: Offset) -> String {
     text(format_args!(
         "{PARTITIONS}/{topic}/{partition}/{upto:020}.snap"
     ))
+}
+
+/// The copy of the batches from `from` on that an unclean election removed.
+#[must_use]
+pub fn cut_path(tp: TopicPartition, from: Offset, uid: &Uid) -> String {
+    let TopicPartition { topic, partition } = tp;
+    format!("{QUARANTINE}/{topic}-{partition}-{from}-{}.cut", Hex(uid))
 }
 
 fn segment_file(tp: TopicPartition, base: Offset, uid: &Uid, ending: &str) -> String {

@@ -15,6 +15,7 @@ use model::limits::BLOCK_BYTES;
 use model::offset::{LeaderEpoch, Offset};
 
 use super::checksum::{add_checksum, check_kind, verify_checksum};
+use super::cut::{CutPoint, ReplicaState, offset};
 use super::frame::{DecodedGroup, EncodedGroup, Frame, FrameKind};
 use super::{FORMAT_VERSION, FormatError, Uid};
 use crate::ids::LogId;
@@ -137,6 +138,12 @@ pub enum Record {
     },
     /// A compacted segment replaces all segments in its range (I7).
     SegmentReplace(LogId, Replacement),
+    /// The floor and the health of a replica.
+    Replica(LogId, ReplicaState),
+    /// The log ends at the cut. Segments, epochs and holes from there on are gone (I15).
+    Cut(LogId, CutPoint),
+    /// The epochs that start at or above this offset have no records and are forgotten.
+    EpochsCut(LogId, Offset),
     /// First readable offset.
     LogStart {
         /// Log.
@@ -312,7 +319,10 @@ impl Record {
                 replacement.encode(out);
                 16
             }
-            Self::LogStart { .. }
+            Self::Replica(..)
+            | Self::Cut(..)
+            | Self::EpochsCut(..)
+            | Self::LogStart { .. }
             | Self::EpochStart { .. }
             | Self::JournalAdd { .. }
             | Self::JournalRetire { .. }
@@ -358,6 +368,18 @@ impl Record {
             Self::CleanStop { lineage } => {
                 out.raw(&lineage);
                 13
+            }
+            Self::Replica(log, state) => {
+                state.encode(out.u64(log.0));
+                20
+            }
+            Self::Cut(log, cut) => {
+                cut.encode(out.u64(log.0));
+                21
+            }
+            Self::EpochsCut(log, from) => {
+                out.u64(log.0).u64(from.get());
+                22
             }
             Self::Started => 14,
             Self::Switched { generation } => {
@@ -453,6 +475,9 @@ impl Record {
                 upto: offset(fields)?,
             },
             16 => Self::SegmentReplace(log, Replacement::decode(fields)?),
+            20 => Self::Replica(log, ReplicaState::decode(fields)?),
+            21 => Self::Cut(log, CutPoint::decode(fields)?),
+            22 => Self::EpochsCut(log, offset(fields)?),
             unknown => {
                 return Err(FormatError::NewerVersion {
                     what: RECORD,
@@ -485,17 +510,6 @@ impl Record {
             },
         })
     }
-}
-
-fn offset(fields: &mut Reader<'_>) -> Result<Offset, FormatError> {
-    let offset = Offset::new(fields.u64()?);
-    if offset > Offset::MAX {
-        return Err(FormatError::Inconsistent {
-            what: RECORD,
-            why: "offset is out of range",
-        });
-    }
-    Ok(offset)
 }
 
 /// Puts records into one group; `count` and `body_len` of `frame` are set here, `flags` is kept.

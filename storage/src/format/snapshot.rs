@@ -1,6 +1,6 @@
 //! The snapshot of a partition's producers: derived, rebuilt from the log on any doubt.
 //!
-//! Owns: an rkyv archive in the same envelope as the index; another one for logs with transactions.
+//! Owns: an rkyv archive in the same envelope as the index; further forms for logs with transactions or replicas.
 //! Never: serves as evidence about the log (I9).
 //! Invariants: describes the state after all batches below `upto`, all five batches of each producer.
 //! Source: docs/design/kafka.md#producer-state.
@@ -15,6 +15,8 @@ use super::index_file::{Envelope, unwrap};
 const MAGIC: &[u8; 8] = b"RMQPRODS";
 /// The magic number for a log with transactions.
 const MAGIC_TRANSACTIONS: &[u8; 8] = b"RMQPRODT";
+/// The magic number for a replicated log.
+const MAGIC_REPLICA: &[u8; 8] = b"RMQPRODR";
 const WHAT: &str = "producer snapshot";
 
 /// The maximum size of a file.
@@ -94,13 +96,85 @@ pub struct TransactionsPart {
     pub aborted: Vec<AbortedTransaction>,
 }
 
-/// The contents of a snapshot file: the producers and their transactions.
+/// The producers and their transactions.
 #[derive(Archive, Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub struct ProducersFile {
     /// The producers.
     pub snapshot: Snapshot,
     /// Their transactions.
     pub transactions: TransactionsPart,
+}
+
+/// The state of a producer before one uncommitted batch.
+#[derive(Archive, Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub struct UndoStep {
+    /// The last offset of the batch.
+    pub last: u64,
+    /// Producer id.
+    pub id: u64,
+    /// The producer, if it was known.
+    pub producer: Option<Producer>,
+    /// Its transaction state, if it had any.
+    pub transactional: Option<Transactional>,
+}
+
+/// The part of a snapshot that lets a replica take uncommitted batches back.
+#[derive(Archive, Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub struct ReplicaPart {
+    /// The generation of the log.
+    pub generation: u32,
+    /// The steps are complete from this offset on.
+    pub undo_from: u64,
+    /// The steps, oldest first.
+    pub steps: Vec<UndoStep>,
+    /// The first offset and the marker of each transaction whose marker is not committed.
+    pub hidden: Vec<(u64, u64)>,
+}
+
+/// The contents of a snapshot file of any form.
+#[derive(Archive, Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub struct SnapshotFile {
+    /// The state at the snapshot's offset.
+    pub state: ProducersFile,
+    /// `None` for a sole log that was never cut.
+    pub replica: Option<ReplicaPart>,
+}
+
+impl SnapshotFile {
+    /// Encodes the file in the oldest form that holds it.
+    ///
+    /// # Errors
+    /// `Inconsistent` if it cannot be archived.
+    pub fn encode_into(&self, envelope: &mut Envelope) -> Result<(), FormatError> {
+        if self.replica.is_none() {
+            return self.state.encode_into(envelope);
+        }
+        let archive = |body| to_bytes_in::<_, rkyv::rancor::Error>(self, body);
+        let filled = envelope.fill(MAGIC_REPLICA, self.state.snapshot.archived_len(), archive);
+        filled.map_err(|_| NOT_ARCHIVED)
+    }
+
+    /// Reads a file's bytes, in any form.
+    ///
+    /// # Errors
+    /// Any [`FormatError`] but `Misplaced`.
+    pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
+        if !bytes.starts_with(MAGIC_REPLICA) {
+            return ProducersFile::decode(bytes).map(|state| Self {
+                state,
+                replica: None,
+            });
+        }
+        let body = unwrap(bytes, MAGIC_REPLICA, WHAT)?;
+        rkyv::from_bytes::<Self, rkyv::rancor::Error>(&body).map_err(|_| MALFORMED)
+    }
+
+    /// Whether the file describes a log at this offset. A replica that started over or skipped a hole has no chain hash there,
+    /// and relies on the generation.
+    pub(crate) fn is_of(&self, at: Offset, chain: Option<u64>) -> bool {
+        let snapshot = &self.state.snapshot;
+        snapshot.is_of(at, chain.or(self.replica.as_ref().map(|_| snapshot.chain)))
+    }
 }
 
 impl From<Snapshot> for ProducersFile {

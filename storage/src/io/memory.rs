@@ -226,6 +226,10 @@ impl MemoryIo {
                 self.require(disk, bytes.sum())?;
                 return compact(disk, &job).map(IoOutcome::Compacted);
             }
+            FileOp::Cut(job) => {
+                self.require(disk, BLOCK_BYTES as u64)?;
+                return job.run(disk).map(IoOutcome::Cut);
+            }
             FileOp::Space => {
                 return Ok(IoOutcome::Space {
                     free: self.capacity.saturating_sub(self.used(disk)),

@@ -55,6 +55,10 @@ pub(crate) enum Purpose {
     Trim,
     /// A log is compacted.
     Compact(LogId),
+    /// A segment is split for a truncation.
+    CutJob(LogId),
+    /// The producers at a cut are written.
+    CutSnapshot(LogId),
     /// Free space of the device.
     Space,
 }

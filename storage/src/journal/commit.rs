@@ -98,7 +98,7 @@ impl Journal {
         }
         while let Some(id) = shared.schedule.first_dirty() {
             match shared.logs.get_mut(&id) {
-                Some(log) if log.birth > shared.manifest.durable_record() => {
+                Some(log) if log.write_gate > shared.manifest.durable_record() => {
                     shared.schedule.gate_log(log)
                 }
                 Some(log) if !log.is_waiting_for_segment_slot() => {
@@ -237,12 +237,12 @@ impl Log {
         let mut entry = AppendEntry {
             log: self.id,
             topic_tag: topic_tag(self.partition.topic),
-            generation: 0,
+            generation: self.cut.generation,
             epoch: first.epoch,
             first: first.base,
             last: first.last,
             chain_before: self.routed_chain,
-            committed_floor: self.committed_upto,
+            committed_floor: self.floor(),
             crc: 0,
             batches: 1,
         };

@@ -72,6 +72,13 @@ impl RecentEnds {
         Some(&self.entry)
     }
 
+    /// Leaves the earlier groups of a log out of later entries.
+    pub(crate) fn forget_log(&mut self, id: LogId) {
+        for past in &mut self.groups {
+            past.logs.retain(|(log, _)| *log != id);
+        }
+    }
+
     /// Records a group of `len` bytes that was just issued.
     pub(crate) fn note_group(
         &mut self,

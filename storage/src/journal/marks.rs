@@ -83,7 +83,7 @@ impl Journal {
                 continue;
             };
             debug_assert!(
-                entry.last < log.segment_upto,
+                entry.last < log.segment_upto.max(log.cut.reach),
                 "a mark covers only durable offsets"
             );
             self.builder.seg_durable(&entry);

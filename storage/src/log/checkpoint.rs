@@ -16,7 +16,8 @@ impl Log {
     /// An upper bound on the number of records that [`Self::checkpoint`] adds.
     pub(crate) fn checkpoint_len(&self) -> usize {
         let segments = 2 * (self.missing.len() + self.segments.len());
-        2 + self.epochs.iter().count() + segments + self.holes.len()
+        let replica = usize::from(self.replica.is_some()) + usize::from(self.cut.generation > 0);
+        2 + replica + self.epochs.iter().count() + segments + self.holes.len()
     }
 
     /// Adds the records that describe this log.
@@ -30,6 +31,12 @@ impl Log {
             log,
             tp: self.partition,
         });
+        // The cut comes first, or it would remove the segments and epochs that followed it.
+        records.extend((self.cut.generation > 0).then_some(Record::Cut(log, self.cut)));
+        records.extend(
+            self.replica_state()
+                .map(|state| Record::Replica(log, state)),
+        );
         if self.log_start_wanted > Offset::ZERO {
             records.push(Record::LogStart {
                 log,
@@ -54,7 +61,8 @@ impl Log {
 }
 
 impl Segment {
-    fn checkpoint(&self, log: LogId, records: &mut Vec<Record>) {
+    /// Adds the records that describe this segment.
+    pub(crate) fn checkpoint(&self, log: LogId, records: &mut Vec<Record>) {
         let is_named = match self.phase {
             SegmentPhase::Creating => false,
             SegmentPhase::Registering | SegmentPhase::Active => true,

@@ -6,6 +6,7 @@
 //! Source: KIP-101, KIP-320, docs/design/kafka.md#leader-epochs.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use model::offset::{LeaderEpoch, Offset};
 
@@ -34,13 +35,7 @@ impl EpochTable {
         if self.newest().is_some_and(|newest| epoch <= newest) {
             return;
         }
-        while self
-            .entries
-            .back()
-            .is_some_and(|entry| entry.start >= start)
-        {
-            self.entries.pop_back();
-        }
+        self.truncate(start);
         self.entries.push_back(EpochStart { epoch, start });
         if self.entries.len() > EPOCHS_PER_LOG_MAX {
             self.entries.pop_front();
@@ -49,6 +44,22 @@ impl EpochTable {
             self.entries.len() <= EPOCHS_PER_LOG_MAX,
             "the epoch table is bounded"
         );
+    }
+
+    /// Forgets the epochs that start at or above `from`.
+    pub fn truncate(&mut self, from: Offset) {
+        while self
+            .entries
+            .pop_back_if(|entry| entry.start >= from)
+            .is_some()
+        {}
+    }
+
+    /// The epoch of the last offset in a range, or `None` if the range is empty.
+    #[must_use]
+    pub fn last_in(&self, range: Range<Offset>) -> Option<LeaderEpoch> {
+        let last = Offset::new(range.end.get().checked_sub(1)?);
+        self.at(last).filter(|_| !range.is_empty())
     }
 
     /// The newest epoch.

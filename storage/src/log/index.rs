@@ -168,6 +168,16 @@ impl SparseIndex {
         self.block_at(first + at)
     }
 
+    /// The index without the block of `offset`, the block before it, and all later ones.
+    pub(crate) fn well_before(&self, offset: Offset) -> Self {
+        let mut index = self.clone();
+        let after = self.entries.partition_point(|entry| entry.base <= offset);
+        if let Some(first) = index.entries.drain(after.saturating_sub(2)..).next() {
+            (index.upto, index.end) = (first.base, first.position);
+        }
+        index
+    }
+
     /// Every entry, in order.
     #[must_use]
     pub fn entries(&self) -> &[IndexEntry] {

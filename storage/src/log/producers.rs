@@ -6,6 +6,9 @@
 //! function of the batches in the log and of explicit expiry.
 //! Source: docs/design/kafka.md#producer-state, docs/design/kafka.md#idempotence, KIP-98, KIP-360.
 
+mod stored;
+pub(crate) mod undo;
+
 use std::collections::BTreeMap;
 
 use model::batch::{BatchInfo, Marker};
@@ -15,6 +18,7 @@ use model::offset::Offset;
 
 use crate::log::Admit;
 use crate::log::transactions::Transactions;
+use undo::{Step, Undo};
 
 /// Milliseconds after which a silent producer is unknown. Kafka's `producer.id.expiration.ms`.
 pub const PRODUCER_EXPIRATION_MS: i64 = 86_400_000;
@@ -135,6 +139,8 @@ pub struct ProducerTable {
     // Clients choose producer ids, so a hash map could be attacked with collisions.
     producers: BTreeMap<ProducerId, ProducerState>,
     transactions: Transactions,
+    /// `None` in a sole log.
+    undo: Option<Box<Undo>>,
 }
 
 impl ProducerTable {
@@ -170,6 +176,13 @@ impl ProducerTable {
             // The producer is not idempotent.
             return;
         };
+        if let Some(undo) = &mut self.undo {
+            undo.push(Step {
+                last: Offset::new(base_offset.get() + u64::from(info.last_offset_delta)),
+                id: producer.id,
+                before: self.producers.get(&producer.id).copied(),
+            });
+        }
         let is_known = self.producers.contains_key(&producer.id);
         if !is_known && self.producers.len() >= PRODUCERS_PER_PARTITION_MAX {
             self.evict_least_recent();
@@ -241,6 +254,9 @@ impl ProducerTable {
     /// Forgets producers that have been silent for too long.
     pub fn expire(&mut self, now_ms: i64) {
         self.producers.retain(|_, state| !state.is_expired(now_ms));
+        if let Some(undo) = &mut self.undo {
+            undo.shrink();
+        }
     }
 
     /// Every producer in id order.

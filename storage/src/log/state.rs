@@ -15,6 +15,7 @@ use model::offset::{LeaderEpoch, Offset};
 use model::time::Instant;
 
 use crate::buffers::Gathered;
+use crate::format::cut::{CutPoint, ReplicaState};
 use crate::format::segment::reach;
 use crate::ids::{FileKey, LogId, SegmentKey};
 use crate::log::epochs::EpochTable;
@@ -82,6 +83,30 @@ pub(crate) struct Listed {
     pub(crate) is_create_waiting: bool,
 }
 
+/// The state that only a replicated log has.
+#[derive(Debug, Default)]
+pub(crate) struct Replica {
+    /// The newest state that was queued for the manifest.
+    pub(crate) recorded: ReplicaState,
+    pub(crate) is_leader: bool,
+    pub(crate) is_cutting: bool,
+    /// Offsets below this one are compacted according to durable manifest records.
+    pub(crate) cleaned_upto: Offset,
+    /// Every replica has compacted the offsets below this one.
+    pub(crate) purge_upto: Offset,
+}
+
+impl Replica {
+    /// A follower.
+    pub(crate) fn new(recorded: ReplicaState) -> Box<Self> {
+        assert!(recorded.is_replicated, "a sole log has no replica state");
+        Box::new(Self {
+            recorded,
+            ..Self::default()
+        })
+    }
+}
+
 /// One log.
 #[derive(Debug)]
 pub(crate) struct Log {
@@ -132,13 +157,19 @@ pub(crate) struct Log {
     pub(crate) snapshot: Option<(Offset, Bytes)>,
     /// Offsets of the snapshots on the device, oldest first.
     pub(crate) snapshots: VecDeque<Offset>,
-    /// The manifest record that created the log. The journal must not use the id before that record is durable, or a crash
+    /// No batch is written before this manifest record is durable. At first it is the record that created the log, or a crash
     /// could assign the id to another log (I13).
-    pub(crate) birth: u64,
+    pub(crate) write_gate: u64,
     /// Manifest record that must be durable before anything of this log is acknowledged.
     pub(crate) gate: u64,
     pub(crate) holes: Vec<Hole>,
     pub(crate) listed: Listed,
+    /// The newest cut.
+    pub(crate) cut: CutPoint,
+    /// `None` for a sole log.
+    pub(crate) replica: Option<Box<Replica>>,
+    /// The newest manifest record that installed a compacted segment.
+    pub(crate) compaction_record: u64,
 }
 
 impl Log {
@@ -177,10 +208,13 @@ impl Log {
             mark_file: None,
             snapshot: None,
             snapshots: VecDeque::new(),
-            birth: 0,
+            write_gate: 0,
             gate: 0,
             holes: Vec::new(),
             listed: Listed::default(),
+            cut: CutPoint::default(),
+            replica: None,
+            compaction_record: 0,
         }
     }
 
@@ -202,6 +236,12 @@ impl Log {
             leader_epoch: self.epoch,
             first_undecided: self.producers.transactions().first_undecided(),
         }
+    }
+
+    /// Delays all writes and acknowledgements until a manifest record is durable.
+    pub(crate) fn hold_writes(&mut self, record: u64) {
+        assert!(record > self.gate, "the record was just queued");
+        (self.write_gate, self.gate) = (record, record);
     }
 
     /// How much it holds.

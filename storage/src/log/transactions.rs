@@ -82,6 +82,23 @@ impl Transactions {
         {}
     }
 
+    /// The first offset and the marker of each transaction whose marker is not visible.
+    pub(crate) fn hidden_markers(&self) -> impl Iterator<Item = (Offset, Offset)> {
+        self.ended.iter().map(|ended| (ended.first, ended.marker))
+    }
+
+    /// Puts one of [`Self::hidden_markers`] back.
+    pub(crate) fn hide_marker(&mut self, (first, marker): (Offset, Offset)) {
+        self.ended.push_back(Ended { first, marker });
+    }
+
+    /// Forgets the markers from `to` on. `open` has the first offsets of the transactions that are open there.
+    pub(crate) fn roll_back(&mut self, to: Offset, open: impl Iterator<Item = Offset>) {
+        self.open = open.collect();
+        while self.ended.pop_back_if(|one| one.marker >= to).is_some() {}
+        while self.aborted.pop_back_if(|one| one.marker >= to).is_some() {}
+    }
+
     /// The first record that belongs to a transaction without a visible end.
     #[must_use]
     pub fn first_undecided(&self) -> Option<Offset> {

@@ -188,6 +188,21 @@ impl WriteBuffer {
         self.batches.partition_point(|batch| batch.last < upto)
     }
 
+    /// Removes the batches from `to` on, which is a batch boundary. Returns their size.
+    pub(crate) fn truncate(&mut self, to: Offset) -> usize {
+        let dropped = self.batches.drain(self.count_below(to)..);
+        let bytes: usize = dropped.map(|batch| batch.bytes.len()).sum();
+        self.bytes -= bytes;
+        self.end = to;
+        assert!(
+            self.batches
+                .back()
+                .is_none_or(|newest| newest.last.next() == to),
+            "a cut is between batches"
+        );
+        bytes
+    }
+
     /// Removes the oldest batch if it is below `upto`, which is a batch boundary.
     pub(crate) fn take_below(&mut self, upto: Offset) -> Option<BufferedBatch> {
         if self.oldest_last >= upto {

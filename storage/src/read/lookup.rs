@@ -125,7 +125,7 @@ impl Reader {
             .copied()
     }
 
-    /// Drops the saved lookups of a log because compaction changed its records.
+    /// Drops the saved lookups of a log because compaction or a cut changed its records.
     pub(crate) fn forget_lookups(&mut self, id: LogId) {
         self.resumes.retain(|resume| resume.log != id);
     }

@@ -20,7 +20,7 @@ use super::manifest_state::{LogState, ManifestState};
 use super::replay::{LogReplay, LostEnd};
 use super::segment_batches::BatchDepth;
 use super::stream::PIECE_BYTES;
-use super::{journal_replay, lost_records};
+use super::{journal_replay, lost_records, replica};
 use crate::disk::Disk;
 use crate::format::Uid;
 use crate::format::frame::CrossMark;
@@ -192,6 +192,7 @@ impl Examined {
             let chains = std::mem::take(&mut scan.chains);
             let end = (scan.end, scan.chain);
             let mut replay = LogReplay::new(scan.state.tp, end, scan.state.holes.clone(), chains);
+            replay.cut = scan.state.cut;
             replay.is_truncated = scan.truncated.is_some();
             self.replays.insert(*id, replay);
         }
@@ -220,6 +221,19 @@ impl Examined {
             let replays = self.replays.values_mut();
             replays.for_each(|replay| replay.is_unverified = true);
         }
+        self.judge_replicas();
         Ok(())
+    }
+
+    fn judge_replicas(&mut self) {
+        debug_assert!(
+            self.scans.keys().eq(self.replays.keys()),
+            "each scan is paired with its replay"
+        );
+        for (scan, replay) in self.scans.values_mut().zip(self.replays.values_mut()) {
+            if scan.replica.is_replicated {
+                replica::judge(scan, replay, &self.state, &mut self.findings);
+            }
+        }
     }
 }

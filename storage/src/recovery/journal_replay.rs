@@ -51,6 +51,9 @@ pub(crate) fn replay<D: Disk>(
         unknown = lost.map(|seq| (index, seq)).or(unknown);
         is_older_needed |= lost.is_some() || lineage.files.iter().any(|file| file.is_needed);
     }
+    for log in logs.values_mut().filter(|log| log.is_end_doubtful) {
+        log.lose_end(LostEnd::Newest, ("journal", LOST), findings);
+    }
     let Some(unknown) = unknown else {
         // No group is lost, or Ends entries cover all lost groups.
         return Ok(());

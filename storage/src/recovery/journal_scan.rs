@@ -89,6 +89,8 @@ pub(crate) struct JournalScan {
     /// For each log, the start and end offsets of the entries beyond its sealed segments.
     pub(crate) points: BTreeMap<LogId, BTreeSet<Offset>>,
     point_count: usize,
+    /// For each replicated log, the highest committed floor in the entries since its newest cut.
+    pub(crate) floors: BTreeMap<LogId, Offset>,
     /// Logs that only journals know.
     unknown_logs: BTreeSet<LogId>,
     /// Ids below it occur in entries.
@@ -511,7 +513,12 @@ impl LineageWalker<'_> {
                         self.note_unknown(append.log, path, position);
                         continue;
                     };
-                    if append.last < log.sealed_upto() {
+                    if log.replica.is_replicated && append.generation == log.cut.generation {
+                        let floor = self.scan.floors.entry(append.log).or_default();
+                        *floor = append.committed_floor.max(*floor);
+                    }
+                    let is_cut = append.first >= log.cut.journal_limit(append.generation);
+                    if is_cut || append.last < log.sealed_upto() {
                         continue;
                     }
                     if let Some(file) = self.lineage.files.get_mut(index) {

@@ -8,12 +8,13 @@
 use model::offset::Offset;
 use model::prng::Prng;
 
-use super::failure::RecoverError;
+use super::failure::{InFile, RecoverError};
 use super::log_scan::{LogScan, note_epoch};
 use super::recovered::RecoveredLog;
 use super::replay::{LogReplay, Run};
-use super::rescue;
+use super::{replica, rescue};
 use crate::disk::Disk;
+use crate::format::cut::CutKind;
 use crate::format::manifest::Record;
 use crate::log::SealedSegment;
 
@@ -33,16 +34,20 @@ pub(crate) fn finish<D: Disk>(
     let producers = finish_producers(scan, &replay);
     close_last_gap(&mut replay);
     replay.leave_lost_end(&scan.state.epochs);
-    let tail = split_tail(&mut replay);
+    let is_journal_void = replay.cut != scan.state.cut && replay.cut.kind != CutKind::Journal;
+    let tail = if is_journal_void {
+        Run::default()
+    } else {
+        split_tail(&mut replay)
+    };
     debug_assert!(
         tail.items
             .is_sorted_by(|a, b| a.read.info.end_offset() == b.read.info.base_offset),
         "the store receives a contiguous tail"
     );
     let rescued = rescue_runs(disk, scan, &replay, (prng, now_ms))?;
-    let mut segments = std::mem::take(&mut scan.segments);
-    segments.extend(rescued);
-    segments.sort_by_key(|segment| segment.base);
+    scan.segments.extend(rescued);
+    scan.segments.sort_by_key(|segment| segment.base);
     let log = scan.id;
     let holes = scan.new_holes.iter().chain(&replay.new_holes);
     let damaged = holes.map(|hole| Record::Damaged {
@@ -52,6 +57,9 @@ pub(crate) fn finish<D: Disk>(
     });
     // Holes go first. A crash between the records must not leave a seal without the hole that follows it.
     scan.records = damaged.chain(std::mem::take(&mut scan.records)).collect();
+    if scan.replica.is_replicated {
+        replica::add_records(scan, &replay);
+    }
     let before = tail.items.first().map(|item| item.read.chain_before);
     let chain = replay.chain.unwrap_or(0);
     replay.holes.remove(Offset::ZERO, scan.state.log_start);
@@ -62,7 +70,9 @@ pub(crate) fn finish<D: Disk>(
         id: log,
         tp: scan.state.tp,
         log_start: scan.state.log_start,
-        segments,
+        segments: std::mem::take(&mut scan.segments),
+        replica: scan.replica,
+        cut: replay.cut,
         missing: std::mem::take(&mut scan.missing),
         tail_chain_before: before.unwrap_or(chain),
         tail: tail
@@ -114,7 +124,12 @@ type Producers = (crate::log::producers::ProducerTable, Option<Offset>);
 fn finish_producers(scan: &mut LogScan, replay: &LogReplay) -> Producers {
     let mut producers = std::mem::take(&mut scan.producers);
     producers.reach(replay.end, replay.chain);
-    producers.finish().unwrap_or_default()
+    let (mut table, upto) = producers.finish().unwrap_or_default();
+    if scan.replica.is_replicated {
+        // A lossy log ends below its old floor, and its next batches need undo steps.
+        table.roll_back(replay.end);
+    }
+    (table, upto)
 }
 
 /// Removes and returns the run that ends at the log end. Every other run ends at a hole.
@@ -139,7 +154,8 @@ fn rescue_runs<D: Disk>(
     let mut rescued = Vec::new();
     for run in &replay.runs {
         let identity = (prng.bytes16(), now_ms);
-        let segment = rescue::write_segment(disk, (scan.id, replay.tp), run, identity)?;
+        let segment = rescue::write_segment(disk, (scan.id, replay.tp), run, identity)
+            .in_file(&scan.files.dir)?;
         scan.records.extend(rescue::records_of(scan.id, &segment));
         rescued.push(segment);
     }

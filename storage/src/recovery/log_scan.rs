@@ -23,11 +23,12 @@ use super::segment_batches::{BatchDepth, ReadBatch};
 use super::segment_walk::{Expected, Resume, WalkedSegment, walk_segment};
 use super::stream::is_zero;
 use crate::disk::Disk;
+use crate::format::cut::ReplicaState;
 use crate::format::journal::SegDurableEntry;
 use crate::format::layout::segment_path;
 use crate::format::manifest::Record;
 use crate::format::segment::FIRST_GROUP_POSITION;
-use crate::format::snapshot::ProducersFile;
+use crate::format::snapshot::SnapshotFile;
 use crate::ids::LogId;
 use crate::log::SealedSegment;
 use crate::log::epochs::EpochTable;
@@ -46,6 +47,8 @@ pub(crate) enum Leftover {
 pub(crate) struct LogScan {
     pub(crate) id: LogId,
     pub(crate) state: LogState,
+    /// The floor and the health after this start.
+    pub(crate) replica: ReplicaState,
     pub(crate) files: LogFiles,
     pub(crate) segments: Vec<SealedSegment>,
     /// Sealed segments whose files are missing.
@@ -93,10 +96,18 @@ impl LogScan {
         let now_ms = with.now_ms;
         let files = LogFiles::list(disk, state.tp)?;
         let is_zero = state.log_start == Offset::ZERO;
+        let floor = state
+            .replica
+            .is_replicated
+            .then(|| floor_of((id, state), with.journals));
         let mut scan = Self {
             id,
             state: state.clone(),
-            producers: ProducerRebuild::new(None, now_ms),
+            replica: ReplicaState {
+                floor: floor.unwrap_or_default(),
+                ..state.replica
+            },
+            producers: ProducerRebuild::new(None, floor, now_ms),
             files,
             segments: Vec::new(),
             missing: Vec::new(),
@@ -116,7 +127,7 @@ impl LogScan {
             now_ms,
         };
         if !with.distrusted.contains(&id) {
-            scan.choose_snapshot(disk)?;
+            scan.choose_snapshot(disk, floor)?;
         }
         let newest_epoch = scan.epochs.newest();
         for segment in &state.segments {
@@ -133,7 +144,11 @@ impl LogScan {
     }
 
     /// The newest snapshot that can be decoded; the chain confirms it later.
-    fn choose_snapshot<D: Disk>(&mut self, disk: &D) -> Result<(), RecoverError> {
+    fn choose_snapshot<D: Disk>(
+        &mut self,
+        disk: &D,
+        floor: Option<Offset>,
+    ) -> Result<(), RecoverError> {
         assert!(
             self.batches == 0,
             "the snapshot is chosen before batches are read"
@@ -145,10 +160,14 @@ impl LogScan {
         for upto in self.files.snapshots.iter().rev() {
             let place = (self.id, self.state.tp);
             let loaded = load_snapshot(disk, place, *upto).in_file(&self.files.dir)?;
-            if let Some(mut loaded) = loaded {
+            let is_current = |file: &SnapshotFile| {
+                let generation = file.replica.as_ref().map_or(0, |part| part.generation);
+                self.state.cut.allows_snapshot(generation, *upto)
+            };
+            if let Some(mut loaded) = loaded.filter(is_current) {
                 self.close_compacted_transactions(&mut loaded);
                 let loaded = Some(loaded);
-                self.producers = ProducerRebuild::new(loaded, self.now_ms);
+                self.producers = ProducerRebuild::new(loaded, floor, self.now_ms);
                 return Ok(());
             }
         }
@@ -157,11 +176,11 @@ impl LogScan {
 
     /// Closes the open transactions of a snapshot that is older than a compaction. They have ended, and their markers may
     /// be removed.
-    fn close_compacted_transactions(&self, file: &mut ProducersFile) {
+    fn close_compacted_transactions(&self, file: &mut SnapshotFile) {
         let clean = self.state.segments.iter();
         let clean = clean.filter_map(|segment| segment.clean_upto).max();
-        if clean.is_some_and(|upto| file.snapshot.upto < upto.get()) {
-            let producers = file.transactions.producers.iter_mut();
+        if clean.is_some_and(|upto| file.state.snapshot.upto < upto.get()) {
+            let producers = file.state.transactions.producers.iter_mut();
             producers.for_each(|producer| producer.open_since = None);
         }
     }
@@ -455,6 +474,16 @@ impl LogScan {
             .collect();
         self.records.extend(records);
     }
+}
+
+/// The highest offset that is known to be committed. Only committed records are deleted or compacted.
+fn floor_of((id, state): (LogId, &LogState), journals: &JournalScan) -> Offset {
+    let compacted = state
+        .segments
+        .iter()
+        .filter_map(|segment| segment.clean_upto);
+    let known = compacted.chain(journals.floors.get(&id).copied());
+    known.fold(state.replica.floor.max(state.log_start), Offset::max)
 }
 
 /// Notes a batch of a newer epoch than any before.

@@ -2,8 +2,8 @@
 //!
 //! Owns: comparing marks and orphans with the manifest.
 //! Never: changes a file or guesses the lost records. The caller refuses to start or adopts a journal.
-//! Invariants: a log never ends below the contents of its removed files. An orphan with offsets beyond the log end has
-//! therefore lost its record.
+//! Invariants: only a cut ends a log below the contents of its removed files. An orphan with offsets beyond the log end
+//! and beyond every cut has therefore lost its record.
 //! Source: docs/design/storage.md#invariants (I5, I6), docs/design/recovery.md#verdicts.
 
 use std::collections::BTreeMap;
@@ -81,7 +81,7 @@ pub(crate) fn find_sign<D: Disk>(
         return Ok(sign);
     }
     for (id, scan) in scans {
-        let Some(end) = replays.get(id).map(|replay| replay.end) else {
+        let Some(end) = replays.get(id).map(highest_end) else {
             invariant!("every scanned log was replayed");
         };
         let named = |place: &&(Offset, Uid)| {
@@ -97,6 +97,11 @@ pub(crate) fn find_sign<D: Disk>(
         }
     }
     Ok(None)
+}
+
+/// The highest end that a log has ever had. Files and marks up to there may be left over from a cut.
+fn highest_end(replay: &LogReplay) -> Offset {
+    replay.end.max(replay.cut.reach)
 }
 
 /// Checks for a cross mark above the end of the manifest.
@@ -125,7 +130,7 @@ fn in_cross_marks(scan: &JournalScan, end: CrossMark) -> Option<Sign> {
 /// Checks a segment mark. A segment gets groups and marks only after the manifest names it.
 fn in_mark(mark: &SegDurableEntry, examined: &Examined) -> Option<Sign> {
     let known = examined.state.logs.get(&mark.log);
-    let end = examined.replays.get(&mark.log).map(|replay| replay.end);
+    let end = examined.replays.get(&mark.log).map(highest_end);
     let (file, is_lost) = match known.zip(end) {
         None => {
             let is_later = mark.log.0 >= examined.state.next_log;
@@ -301,6 +306,8 @@ fn continues_log(append: &AppendEntry, replays: &Replays) -> bool {
         // The log was deleted.
         return false;
     };
-    let is_next = append.first <= log.end && log.end <= append.last;
+    let is_next = append.generation == log.cut.generation
+        && append.first <= log.end
+        && log.end <= append.last;
     is_next && (append.first < log.end || log.chain.is_none_or(|at| at == append.chain_before))
 }

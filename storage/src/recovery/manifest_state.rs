@@ -13,6 +13,7 @@ use model::offset::Offset;
 
 use super::holes::Holes;
 use crate::format::Uid;
+use crate::format::cut::{CutKind, CutPoint, ReplicaState};
 use crate::format::manifest::{Record, Replacement};
 use crate::ids::LogId;
 use crate::log::epochs::EpochTable;
@@ -47,6 +48,8 @@ pub(crate) struct LogState {
     pub(crate) epochs: EpochTable,
     pub(crate) segments: Vec<SegmentState>,
     pub(crate) holes: Holes,
+    pub(crate) replica: ReplicaState,
+    pub(crate) cut: CutPoint,
 }
 
 /// A journal file that the manifest names.
@@ -93,6 +96,8 @@ impl LogState {
             epochs: EpochTable::default(),
             segments: Vec::new(),
             holes: Holes::default(),
+            replica: ReplicaState::default(),
+            cut: CutPoint::default(),
         }
     }
 
@@ -142,6 +147,9 @@ impl ManifestState {
             | Record::SegmentSeal { log, .. }
             | Record::SegmentRemove { log, .. }
             | Record::SegmentReplace(log, _)
+            | Record::Replica(log, _)
+            | Record::Cut(log, _)
+            | Record::EpochsCut(log, _)
             | Record::LogStart { log, .. }
             | Record::EpochStart { log, .. }
             | Record::Damaged { log, .. }
@@ -208,22 +216,7 @@ impl LogState {
                 base,
                 created_ms,
                 ..
-            } => {
-                self.segments.retain(|segment| segment.uid != uid);
-                let at = self
-                    .segments
-                    .partition_point(|segment| segment.base <= base);
-                self.segments.insert(
-                    at,
-                    SegmentState {
-                        uid,
-                        base,
-                        created_ms,
-                        clean_upto: None,
-                        seal: None,
-                    },
-                );
-            }
+            } => self.add(uid, base, created_ms),
             Record::SegmentSeal {
                 uid,
                 valid_end,
@@ -246,6 +239,9 @@ impl LogState {
             }
             Record::SegmentRemove { uid, .. } => self.segments.retain(|s| s.uid != uid),
             Record::SegmentReplace(_, new) => self.replace(new),
+            Record::Replica(_, state) => self.replica = state,
+            Record::Cut(_, cut) => self.cut(cut),
+            Record::EpochsCut(_, from) => self.epochs.truncate(from),
             Record::LogStart { offset, .. } => {
                 self.log_start = self.log_start.max(offset);
                 self.epochs.trim_front(offset);
@@ -265,6 +261,34 @@ impl LogState {
             | Record::Started
             | Record::Switched { .. } => {}
         }
+    }
+
+    fn add(&mut self, uid: Uid, base: Offset, created_ms: i64) {
+        self.segments.retain(|segment| segment.uid != uid);
+        let at = self
+            .segments
+            .partition_point(|segment| segment.base <= base);
+        self.segments.insert(
+            at,
+            SegmentState {
+                uid,
+                base,
+                created_ms,
+                clean_upto: None,
+                seal: None,
+            },
+        );
+    }
+
+    fn cut(&mut self, cut: CutPoint) {
+        self.cut = cut;
+        let mut kept_upto = cut.upto;
+        if cut.kind == CutKind::Emptied {
+            (self.log_start, kept_upto) = (cut.upto, Offset::ZERO);
+        }
+        self.segments.retain(|segment| segment.base < kept_upto);
+        self.epochs.truncate(kept_upto);
+        self.holes.remove(kept_upto, Offset::MAX);
     }
 
     /// Replaces every segment that begins in the range of a compacted one.
@@ -295,6 +319,10 @@ impl LogState {
             "segments stay sorted by base offset"
         );
         out.push(Record::LogCreate { log, tp: self.tp });
+        out.extend((self.cut != CutPoint::default()).then_some(Record::Cut(log, self.cut)));
+        out.extend(
+            (self.replica != ReplicaState::default()).then_some(Record::Replica(log, self.replica)),
+        );
         out.push(Record::LogStart {
             log,
             offset: self.log_start,

@@ -5,39 +5,40 @@
 //! Invariants: the table is that of a snapshot plus all batches from its offset on, or of all batches fed.
 //! Source: docs/design/kafka.md#producer-state, docs/design/storage.md#invariants (I9).
 
-use model::ids::{ProducerEpoch, ProducerId};
-use model::limits::{PRODUCER_BATCHES_MAX, PRODUCERS_PER_PARTITION_MAX};
+use model::limits::PRODUCERS_PER_PARTITION_MAX;
 use model::offset::Offset;
 
 use super::segment_batches::ReadBatch;
 use crate::disk::{Disk, IoError};
 use crate::format::layout::snapshot_path;
-use crate::format::snapshot::{FILE_BYTES_MAX, ProducersFile};
+use crate::format::snapshot::{FILE_BYTES_MAX, SnapshotFile};
 use crate::ids::LogId;
-use crate::log::producers::{ProducerState, ProducerTable, StoredBatch};
-use crate::log::transactions::Aborted;
+use crate::log::producers::ProducerTable;
 use model::ids::TopicPartition;
 
 /// A table that is being rebuilt.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ProducerRebuild {
-    snapshot: Option<ProducersFile>,
+    snapshot: Option<SnapshotFile>,
     table: ProducerTable,
     is_confirmed: bool,
     is_refuted: bool,
+    /// The committed floor of a replicated log. The batches above it can be taken back.
+    floor: Option<Offset>,
     now_ms: i64,
 }
 
 impl ProducerRebuild {
     /// Starts from a snapshot, or from an empty table.
-    pub(crate) fn new(snapshot: Option<ProducersFile>, now_ms: i64) -> Self {
+    pub(crate) fn new(snapshot: Option<SnapshotFile>, floor: Option<Offset>, now_ms: i64) -> Self {
         let is_confirmed = snapshot.is_none();
-        let table = ProducerTable::default();
+        let table = with_floor(ProducerTable::default(), floor);
         Self {
             snapshot,
             table,
             is_confirmed,
             is_refuted: false,
+            floor,
             now_ms,
         }
     }
@@ -46,16 +47,17 @@ impl ProducerRebuild {
     pub(crate) fn from(&self) -> Offset {
         self.snapshot
             .as_ref()
-            .map_or(Offset::ZERO, |file| Offset::new(file.snapshot.upto))
+            .map_or(Offset::ZERO, |file| Offset::new(file.state.snapshot.upto))
     }
 
     /// Applies the next batch of the log.
     pub(crate) fn feed(&mut self, batch: &ReadBatch) {
         let base = batch.info.base_offset;
-        if base < self.from() {
+        if batch.info.last_offset() < self.from() {
             return;
         }
-        self.reach(base, Some(batch.chain_before));
+        // A follower that started over has its snapshot at the log start, which may be inside its first batch.
+        self.reach(base.max(self.from()), Some(batch.chain_before));
         debug_assert!(
             self.is_confirmed || self.is_refuted,
             "the snapshot is judged before later batches count"
@@ -71,15 +73,22 @@ impl ProducerRebuild {
             return;
         }
         match self.snapshot.as_ref() {
-            Some(file) if file.snapshot.is_of(at, chain) => {
+            Some(file) if file.is_of(at, chain) => {
                 debug_assert!(
                     self.table.is_empty(),
                     "a snapshot overwrites no batch that was fed"
                 );
-                self.table = table_of(file);
+                self.table = with_floor(ProducerTable::from_snapshot(file), self.floor);
                 self.is_confirmed = true;
             }
             Some(_) | None => self.is_refuted = true,
+        }
+    }
+
+    /// Refutes a snapshot above the offset at which recovery cuts the log.
+    pub(crate) fn refute_above(&mut self, end: Offset) {
+        if self.from() > end {
+            (self.is_confirmed, self.is_refuted) = (false, true);
         }
     }
 
@@ -112,44 +121,15 @@ impl ProducerRebuild {
         let upto = self
             .snapshot
             .as_ref()
-            .map(|file| Offset::new(file.snapshot.upto));
+            .map(|file| Offset::new(file.state.snapshot.upto));
         self.is_confirmed.then_some((self.table, upto))
     }
 }
 
-fn table_of(file: &ProducersFile) -> ProducerTable {
-    assert!(
-        file.snapshot.producers.len() <= PRODUCERS_PER_PARTITION_MAX,
-        "`load_snapshot` has bounded the producers (I11)"
-    );
-    let mut table = ProducerTable::default();
-    let mut transactional = file.transactions.producers.iter().peekable();
-    for producer in &file.snapshot.producers {
-        let epoch = ProducerEpoch::new(producer.epoch);
-        let mut state = ProducerState::new(epoch, producer.last_used_ms);
-        for batch in producer.batches.iter().take(PRODUCER_BATCHES_MAX) {
-            state.push(StoredBatch {
-                first_sequence: batch.first_sequence,
-                last_sequence: batch.last_sequence,
-                first_offset: Offset::new(batch.first_offset),
-                last_offset: Offset::new(batch.last_offset),
-                log_append_time: batch.log_append_time,
-            });
-        }
-        // Both lists are in the order of ids.
-        if let Some(known) = transactional.next_if(|known| known.id == producer.id) {
-            state.transaction = known.open_since.map(Offset::new);
-            state.coordinator_epoch = known.coordinator_epoch;
-        }
-        table.restore(ProducerId::new(producer.id), state);
-    }
-    for aborted in &file.transactions.aborted {
-        table.transactions_mut().restore(Aborted {
-            producer: ProducerId::new(aborted.producer),
-            first: Offset::new(aborted.first),
-            marker: Offset::new(aborted.marker),
-            decided: Offset::new(aborted.decided),
-        });
+fn with_floor(mut table: ProducerTable, floor: Option<Offset>) -> ProducerTable {
+    match floor {
+        Some(floor) => table.keep_undo_from(floor),
+        None => table.drop_undo(),
     }
     table
 }
@@ -159,7 +139,7 @@ pub(crate) fn load_snapshot<D: Disk>(
     disk: &D,
     (log, tp): (LogId, TopicPartition),
     upto: Offset,
-) -> Result<Option<ProducersFile>, IoError> {
+) -> Result<Option<SnapshotFile>, IoError> {
     let path = snapshot_path(tp, upto);
     let len = disk.len(&path)?;
     let Some(len) = usize::try_from(len).ok().filter(|_| len <= FILE_BYTES_MAX) else {
@@ -172,8 +152,8 @@ pub(crate) fn load_snapshot<D: Disk>(
         Err(IoError::Device(_)) => return Ok(None),
         Err(error) => return Err(error),
     };
-    let usable = ProducersFile::decode(&bytes).ok().filter(|file| {
-        let snapshot = &file.snapshot;
+    let usable = SnapshotFile::decode(&bytes).ok().filter(|file| {
+        let snapshot = &file.state.snapshot;
         (snapshot.log, snapshot.upto) == (log.0, upto.get())
             && snapshot.producers.len() <= PRODUCERS_PER_PARTITION_MAX
     });

@@ -16,10 +16,11 @@ use model::offset::{LeaderEpoch, Offset};
 
 use super::finding::Finding;
 use crate::format::Uid;
+use crate::format::cut::{CutPoint, ReplicaState};
 use crate::ids::LogId;
-use crate::log::SealedSegment;
 use crate::log::epochs::EpochTable;
 use crate::log::producers::ProducerTable;
+use crate::log::{Health, LogSummary, SealedSegment};
 
 /// One core after recovery.
 #[derive(Debug)]
@@ -105,6 +106,10 @@ pub struct RecoveredLog {
     pub log_end: Offset,
     /// Whether a torn write was cut off.
     pub is_tail_unverified: bool,
+    /// The floor and the health, as the manifest now has them.
+    pub replica: ReplicaState,
+    /// The newest cut.
+    pub cut: CutPoint,
 }
 
 /// A summary of recovery, for logs and metrics.
@@ -129,6 +134,22 @@ pub struct RecoveryReport {
 }
 
 impl RecoveredLog {
+    /// The durable end, the floor and the health.
+    #[must_use]
+    pub fn summary(&self) -> LogSummary {
+        LogSummary {
+            last_epoch: self.epochs.last_in(self.log_start..self.log_end),
+            log_start: self.log_start,
+            durable_end: self.log_end,
+            floor: self.replica.floor,
+            health: Health {
+                is_unverified: self.replica.is_unverified,
+                is_holed: !self.holes.is_empty(),
+                is_lossy: self.replica.is_lossy,
+            },
+        }
+    }
+
     /// First offset that no segment and no hole before the tail covers.
     #[must_use]
     pub fn tail_start(&self) -> Offset {

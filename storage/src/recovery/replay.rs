@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
+use model::batch::BatchInfo;
 use model::ids::TopicPartition;
 use model::invariant;
 use model::offset::Offset;
@@ -17,6 +18,7 @@ use model::offset::Offset;
 use super::finding::{Finding, Findings, Severity};
 use super::holes::Holes;
 use super::segment_batches::{BatchDepth, ReadBatch, split};
+use crate::format::cut::CutPoint;
 use crate::format::journal::{AppendEntry, topic_tag};
 use crate::log::epochs::EpochTable;
 
@@ -36,6 +38,19 @@ pub(crate) struct TailItem {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Run {
     pub(crate) items: Vec<TailItem>,
+}
+
+impl Run {
+    /// Adds the batches that fill `bytes`.
+    pub(crate) fn extend(&mut self, batches: &[ReadBatch], bytes: &Bytes, lineage: usize) {
+        let mut rest = bytes.clone();
+        self.items.extend(batches.iter().map(|batch| TailItem {
+            read: *batch,
+            bytes: rest.split_to(batch.info.len()),
+            lineage,
+        }));
+        assert!(rest.is_empty(), "the batches fill the bytes");
+    }
 }
 
 /// The location of an entry.
@@ -69,7 +84,13 @@ pub(crate) struct LogReplay {
     /// Lineage and sequence of the newest group that counts and has an append of it.
     pub(crate) seen: Option<(usize, u64)>,
     /// Whether groups are lost that may have held its newest offsets.
-    lost_end: Option<LostEnd>,
+    pub(crate) lost_end: Option<LostEnd>,
+    /// The newest cut of the log.
+    pub(crate) cut: CutPoint,
+    /// Whether an entry from after the newest cut was replayed.
+    is_past_cut: bool,
+    /// Whether lost groups had offsets beyond the end, and it is unknown whether the cut came before or after them.
+    pub(crate) is_end_doubtful: bool,
     /// Whether its open segment is truncated or missing.
     pub(crate) is_truncated: bool,
     stopped_in: Option<usize>,
@@ -103,6 +124,9 @@ impl LogReplay {
             is_unverified: false,
             seen: None,
             lost_end: None,
+            cut: CutPoint::default(),
+            is_past_cut: false,
+            is_end_doubtful: false,
             is_truncated: false,
             stopped_in: None,
         };
@@ -115,6 +139,7 @@ impl LogReplay {
     /// | Case | Verdict |
     /// | --- | --- |
     /// | The entry has another topic's tag. | Damage: it is ignored. |
+    /// | It is older than the newest cut. | Only its batches below the cut count (I15). |
     /// | It contradicts batches of an older lineage. | Those batches are dropped. |
     /// | It ends below the log end. | It is only compared with the segment. |
     /// | A gap precedes it, after lost groups or a truncated segment. | The gap is a hole, and the entry counts. |
@@ -140,6 +165,14 @@ impl LogReplay {
         if self.stopped_in == Some(place.lineage) {
             return;
         }
+        let Some(entry) = &self.below_cut(entry) else {
+            // A cut removed the whole entry.
+            return;
+        };
+        let payload = match entry.generation == self.cut.generation {
+            true => payload,
+            false => batches_through(payload, entry.last),
+        };
         self.yield_to_newer(entry, payload, place);
         if entry.last < self.end {
             self.compare_covered(entry, place, findings);
@@ -151,6 +184,18 @@ impl LogReplay {
         self.accept_entry(entry, payload, place, findings);
     }
 
+    /// The part of an entry that no cut has removed.
+    fn below_cut(&mut self, entry: &AppendEntry) -> Option<AppendEntry> {
+        if entry.generation == self.cut.generation {
+            (self.is_past_cut, self.is_end_doubtful) = (true, false);
+        }
+        let limit = self.cut.journal_limit(entry.generation);
+        (entry.first < limit).then(|| AppendEntry {
+            last: entry.last.min(Offset::new(limit.get() - 1)),
+            ..*entry
+        })
+    }
+
     /// Turns an entry with a corrupt payload into a hole, if the entry fits the log.
     pub(crate) fn lose_entry(
         &mut self,
@@ -158,6 +203,10 @@ impl LogReplay {
         place: &EntryPlace<'_>,
         findings: &mut Findings,
     ) {
+        let Some(entry) = self.below_cut(entry) else {
+            // A cut removed the whole entry.
+            return;
+        };
         let is_credible = entry.topic_tag == topic_tag(self.tp.topic)
             && entry.first <= self.end
             && entry.last >= self.end
@@ -177,7 +226,10 @@ impl LogReplay {
         findings: &mut Findings,
     ) {
         if upto > self.end && self.stopped_in != Some(place.lineage) {
-            self.open_hole(upto, place, findings);
+            match self.is_past_cut || self.cut.generation == 0 {
+                true => self.open_hole(upto, place, findings),
+                false => self.is_end_doubtful = true,
+            }
         }
     }
 
@@ -434,19 +486,10 @@ impl LogReplay {
         let Some(run) = self.runs.last_mut() else {
             invariant!("a run was just continued or started");
         };
-        let mut at = 0;
-        for batch in batches {
-            let upto = at + batch.info.len();
-            run.items.push(TailItem {
-                read: *batch,
-                bytes: bytes.slice(at..upto),
-                lineage,
-            });
-            at = upto;
-            self.end = batch.info.end_offset();
-            self.chain = Some(batch.chain_after);
+        run.extend(batches, bytes, lineage);
+        if let Some(last) = batches.last() {
+            (self.end, self.chain) = (last.info.end_offset(), Some(last.chain_after));
         }
-        assert!(at == bytes.len(), "the batches fill the copied bytes");
     }
 
     /// The entry does not continue the history that is known.
@@ -477,6 +520,17 @@ impl LogReplay {
             .at(place.position)
             .of(self.tp)
     }
+}
+
+/// The batches at the front of a payload that end at or below `last`.
+fn batches_through(payload: &[u8], last: Offset) -> &[u8] {
+    let mut len = 0;
+    while let Some(Ok(info)) = payload.get(len..).map(BatchInfo::parse_header)
+        && info.last_offset() <= last
+    {
+        len += info.len();
+    }
+    payload.get(..len).unwrap_or(payload)
 }
 
 /// Index of the first item that a batch overlaps without being the same batch with the same history.

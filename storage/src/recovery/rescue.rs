@@ -1,7 +1,7 @@
 //! Rescuing journal batches that precede a hole into a segment of their own.
 //!
-//! Owns: creating one sealed segment from batches that live only in journals.
-//! Never: runs on an undamaged log.
+//! Owns: creating one sealed segment from batches that live only in journals, or in a group that is cut.
+//! Never: changes an existing file.
 //! Invariants: the file is durable before the manifest names it (I5). The remaining tail is contiguous.
 //! Source: docs/design/recovery.md#steps (step 8), docs/design/recovery.md#damage (holed logs).
 
@@ -10,11 +10,10 @@ use model::ids::TopicPartition;
 use model::invariant;
 use model::limits::BLOCK_BYTES;
 
-use super::failure::{InFile, RecoverError};
 use super::manifest_open::flat;
 use super::manifest_walk::BLOCK;
 use super::replay::{Run, TailItem};
-use crate::disk::Disk;
+use crate::disk::{Disk, IoError};
 use crate::format::Uid;
 use crate::format::layout::segment_path;
 use crate::format::manifest::Record;
@@ -32,7 +31,7 @@ pub(crate) fn write_segment<D: Disk>(
     (log, tp): (LogId, TopicPartition),
     run: &Run,
     (uid, now_ms): (Uid, i64),
-) -> Result<SealedSegment, RecoverError> {
+) -> Result<SealedSegment, IoError> {
     let (Some(first), Some(last)) = (run.items.first(), run.items.last()) else {
         invariant!("replay keeps no empty run");
     };
@@ -79,8 +78,8 @@ pub(crate) fn write_segment<D: Disk>(
         index.upto() == last.read.info.end_offset(),
         "the segment holds the whole run"
     );
-    disk.create(&path, valid_end).in_file(&path)?;
-    disk.write(&path, 0, &bytes).in_file(&path)?;
+    disk.create(&path, valid_end)?;
+    disk.write(&path, 0, &bytes)?;
     Ok(SealedSegment {
         uid,
         path,

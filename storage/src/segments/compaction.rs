@@ -44,6 +44,8 @@ const WHOLE: u64 = 1_000_000;
 #[derive(Debug, Default)]
 pub(crate) struct Compactor {
     is_busy: bool,
+    /// The log of the running job, unless its result must be discarded.
+    wanted: Option<LogId>,
     /// The partition compacted last. Later partitions go first, so that none starves.
     after: Option<TopicPartition>,
     /// The logs whose compaction failed, and the time of their next attempt.
@@ -57,6 +59,16 @@ impl Compactor {
     /// Whether a job is running.
     pub(crate) fn is_busy(&self) -> bool {
         self.is_busy
+    }
+
+    /// Discards the result of the running job if it belongs to this log.
+    pub(crate) fn discard_job(&mut self, id: LogId) {
+        self.wanted.take_if(|wanted| *wanted == id);
+    }
+
+    /// Whether the result of the last job may be installed.
+    pub(crate) fn is_wanted(&self, now: Now) -> bool {
+        self.wanted.is_some() && !self.is_held(now)
     }
 
     /// Ends a pass over all logs.
@@ -77,7 +89,7 @@ impl Compactor {
         self.held_until = until;
     }
 
-    pub(crate) fn is_held(&self, now: Now) -> bool {
+    fn is_held(&self, now: Now) -> bool {
         self.held_until.is_some_and(|until| now.instant < until)
     }
 
@@ -115,6 +127,7 @@ impl Compactor {
             job.seed = shared.prng.next_u64();
             job.bytes_max = shared.space.free() / FREE_SHARE;
             self.is_busy = true;
+            self.wanted = Some(id);
             self.after = Some(log.partition);
             shared
                 .outbox
@@ -218,7 +231,7 @@ impl Segments {
             .compacted
             .add(before.saturating_sub(made.valid_end));
         shared.cache.remove_range(id, made.base, made.upto);
-        shared.manifest.push_then(record, Then::Remove(paths));
+        log.compaction_record = shared.manifest.push_then(record, Then::Remove(paths));
         self.derived.write_index(shared, at);
         self.derived.account_index(&mut shared.logs, at);
         true
@@ -253,9 +266,9 @@ impl Log {
             return None;
         }
         let end = sources.last()?.upto;
-        let fenced = self.producers.iter();
+        let fenced = self.producers.possible_states();
         let fenced = fenced.filter(|(_, state)| state.batches().is_empty());
-        let newest = self.producers.iter();
+        let newest = self.producers.possible_states();
         let newest = newest.filter_map(|(_, state)| Some(state.batches().last()?.last_offset));
         let aborted = self.producers.transactions().aborted();
         // New records are read twice: for their keys, and to be copied.
@@ -267,6 +280,10 @@ impl Log {
             newest: newest.filter(|last| *last < end).collect(),
             fenced: fenced.map(|(id, state)| (id, state.epoch)).collect(),
             tombstones_ms: config.tombstones_ms,
+            purge_upto: self
+                .replica
+                .as_ref()
+                .map_or(Offset::MAX, |replica| replica.purge_upto),
             bytes_max: 0,
             segment_bytes: self.config.segment_bytes,
             keys_max: KEYS_MAX,
@@ -297,6 +314,16 @@ impl Log {
         found
     }
 
+    /// Publishes the progress of compaction once a crash cannot take it back.
+    pub(crate) fn note_cleaned(&mut self, durable_record: u64) {
+        let upto = self.compacted_upto();
+        if let Some(replica) = &mut self.replica
+            && self.compaction_record <= durable_record
+        {
+            replica.cleaned_upto = upto;
+        }
+    }
+
     /// Forgets the aborted transactions that compaction has removed.
     pub(crate) fn forget_aborted_below(&mut self, upto: Option<Offset>) {
         if let Some(upto) = upto {
@@ -305,7 +332,8 @@ impl Log {
     }
 }
 
-fn source(segment: &Segment) -> Source {
+/// Describes a segment for a job on another thread.
+pub(crate) fn source(segment: &Segment) -> Source {
     assert!(
         segment.is_end_known,
         "a seal is durable before its segment is replaced"

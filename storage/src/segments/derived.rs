@@ -13,9 +13,6 @@ use model::offset::Offset;
 
 use crate::format::index_file::{Entry, Envelope, IndexFile};
 use crate::format::layout::{index_path, snapshot_path};
-use crate::format::snapshot::{
-    AbortedTransaction, Batch, Producer, ProducersFile, Snapshot, Transactional, TransactionsPart,
-};
 use crate::ids::{LogId, SegmentAt};
 use crate::io::FileOp;
 use crate::io::outbox::{Outbox, Purpose};
@@ -24,7 +21,7 @@ use crate::log::table::Logs;
 use crate::shared::Shared;
 
 /// Snapshots kept of one log.
-const SNAPSHOTS_MAX: usize = 2;
+pub(crate) const SNAPSHOTS_MAX: usize = 2;
 
 /// The maximum number of index entries in memory for all sealed segments.
 const ENTRIES_MAX: usize = 256 * 1024;
@@ -101,10 +98,17 @@ impl DerivedFiles {
     /// Takes a snapshot of a log's producers at its end. An empty snapshot is useful too: it saves recovery the search.
     pub(crate) fn take_snapshot(&mut self, shared: &mut Shared, id: LogId) {
         let log = shared.logs.live_mut(id);
-        if log.log_end == Offset::ZERO || log.snapshots.back() == Some(&log.log_end) {
+        // A cut writes its own snapshot.
+        if log.is_cutting()
+            || log.log_end == Offset::ZERO
+            || log.snapshots.back() == Some(&log.log_end)
+        {
             return;
         }
-        if log.snapshot_now().encode_into(&mut self.envelope).is_ok() {
+        let file = log
+            .producers
+            .to_snapshot((id, log.cut.generation), (log.log_end, log.chain));
+        if file.encode_into(&mut self.envelope).is_ok() {
             // The snapshot may wait for a long time, so it gets its own allocation.
             log.snapshot = Some((log.log_end, Bytes::from(self.envelope.parts().concat())));
         }
@@ -128,63 +132,6 @@ impl DerivedFiles {
             {
                 outbox.remove_file(snapshot_path(log.partition, old));
             }
-        }
-    }
-}
-
-impl Log {
-    fn snapshot_now(&self) -> ProducersFile {
-        let producers = self.producers.iter().map(|(id, state)| Producer {
-            id: id.get(),
-            epoch: state.epoch.get(),
-            last_used_ms: state.last_used_ms,
-            batches: state
-                .batches()
-                .iter()
-                .map(|batch| Batch {
-                    first_sequence: batch.first_sequence,
-                    last_sequence: batch.last_sequence,
-                    first_offset: batch.first_offset.get(),
-                    last_offset: batch.last_offset.get(),
-                    log_append_time: batch.log_append_time,
-                })
-                .collect(),
-        });
-        let snapshot = Snapshot {
-            log: self.id.0,
-            upto: self.log_end.get(),
-            chain: self.chain,
-            producers: producers.collect(),
-        };
-        debug_assert!(
-            snapshot.producers.is_sorted_by_key(|producer| producer.id),
-            "recovery joins the producer lists by id"
-        );
-        ProducersFile {
-            snapshot,
-            transactions: self.transactions_now(),
-        }
-    }
-
-    fn transactions_now(&self) -> TransactionsPart {
-        let producers = self.producers.iter().filter_map(|(id, state)| {
-            let is_known = state.transaction.is_some() || state.coordinator_epoch.is_some();
-            is_known.then(|| Transactional {
-                id: id.get(),
-                open_since: state.transaction.map(Offset::get),
-                coordinator_epoch: state.coordinator_epoch,
-            })
-        });
-        let aborted = self.producers.transactions().aborted();
-        let aborted = aborted.map(|aborted| AbortedTransaction {
-            producer: aborted.producer.get(),
-            first: aborted.first.get(),
-            marker: aborted.marker.get(),
-            decided: aborted.decided.get(),
-        });
-        TransactionsPart {
-            producers: producers.collect(),
-            aborted: aborted.collect(),
         }
     }
 }

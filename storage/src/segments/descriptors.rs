@@ -21,6 +21,7 @@ use crate::io::FileOp;
 use crate::io::outbox::{Outbox, Purpose};
 use crate::log::segment::Segment;
 use crate::log::state::{Hole, Log};
+use crate::schedule::StoreEvent;
 use crate::shared::Shared;
 
 /// How long a segment whose file could not be opened is left alone.
@@ -116,6 +117,9 @@ impl Segments {
         if shared.logs.live_mut(log).add_hole(hole) {
             let Hole { from, upto } = hole;
             shared.manifest.push(Record::Damaged { log, from, upto });
+            if shared.logs.live(log).replica.is_some() {
+                shared.schedule.emit_event(StoreEvent::Holed(log));
+            }
         }
     }
 

@@ -61,6 +61,9 @@ impl Segments {
                 self.prepare_segment(shared, journal, now, id);
                 return shared.schedule.mark_dirty(shared.logs.live_mut(id));
             };
+            if log.write_gate > shared.manifest.durable_record() {
+                return shared.schedule.gate_log(log);
+            }
             let at = SegmentAt { log: id, segment };
             self.issue_group(shared, at, &cut);
             self.extend_ahead(shared, now, at);

@@ -129,6 +129,10 @@ impl Segments {
         }
         self.remove_deleted_segments(shared, journal, now, id);
         let log = shared.logs.live_mut(id);
+        // A follower takes its log start from the leader, so its own clock deletes nothing.
+        if log.is_follower() {
+            return;
+        }
         let start = log.retained_from(wall_ms).min(log.last_stable());
         Self::request_log_start(&mut shared.manifest, log, start);
     }

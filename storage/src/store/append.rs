@@ -59,6 +59,7 @@ impl Store {
             return Err(IoError::NoSpace);
         }
         let log = shared.logs.get_mut(&id).ok_or(IoError::NotFound)?;
+        debug_assert!(!log.is_follower(), "a follower assigns no offsets");
         let base = log.log_end;
         let end = base
             .checked_add(u64::from(info.last_offset_delta) + 1)

@@ -16,6 +16,7 @@ use crate::ids::{IoId, LogId, SegmentAt};
 use crate::io::IoOutcome;
 use crate::io::outbox::Purpose;
 use crate::log::Durability;
+use crate::log::state::Log;
 use crate::manifest::Then;
 use crate::schedule::StoreEvent;
 use crate::segments::Segments;
@@ -51,6 +52,11 @@ impl Store {
             }
             Purpose::SegmentOpen(at) => self.complete_open(now, at, &outcome)?,
             Purpose::Compact(id) => self.complete_compaction(now, id, outcome),
+            Purpose::CutJob(id) => self.complete_cut_job(now, id, outcome)?,
+            Purpose::CutSnapshot(id) => {
+                let (cuts, mut parts) = self.cuts(now);
+                cuts.handle_saved(&mut parts, id);
+            }
             Purpose::Space => self.complete_space_poll(now, &outcome),
             Purpose::Trim => self.segments.trim_next_recovered(&mut self.shared),
             Purpose::Derived | Purpose::Cleanup => {}
@@ -157,6 +163,7 @@ impl Store {
             IoOutcome::Written
             | IoOutcome::Bytes(_)
             | IoOutcome::Space { .. }
+            | IoOutcome::Cut(_)
             | IoOutcome::Compacted(_) => Some(0),
         };
         if len.is_none() {
@@ -211,7 +218,10 @@ impl Store {
             .compactor
             .handle_job_done(&shared.meters, now, id, outcome)
         {
-            if shared.is_stopping || self.compactor.is_held(now) {
+            if shared.is_stopping
+                || !self.compactor.is_wanted(now)
+                || shared.logs.get(&id).is_some_and(Log::is_cutting)
+            {
                 for segment in made {
                     shared.outbox.remove_file(segment.path);
                 }
@@ -221,6 +231,23 @@ impl Store {
             self.reader.forget_lookups(id);
             shared.schedule.emit_readable(&mut shared.logs, id);
         }
+    }
+
+    fn complete_cut_job(&mut self, now: Now, id: LogId, outcome: IoOutcome) -> Result<(), Fatal> {
+        let result = match outcome {
+            IoOutcome::Cut(result) => Some(*result),
+            IoOutcome::Failed(IoError::NoSpace) => {
+                self.shared.space.note_failure(now.instant);
+                None
+            }
+            // The deletion of the log removed its directory.
+            IoOutcome::Failed(IoError::NotFound) if self.shared.logs.get(&id).is_none() => None,
+            IoOutcome::Failed(error) => return Err(failed(Purpose::CutJob(id), error)),
+            other => invariant!("a cut does not end with {other:?}"),
+        };
+        let (cuts, mut parts) = self.cuts(now);
+        cuts.handle_job_done(&mut parts, id, result);
+        Ok(())
     }
 
     fn complete_space_poll(&mut self, now: Now, outcome: &IoOutcome) {
@@ -253,6 +280,7 @@ impl Store {
                 self.advance_log(id);
                 if let Some(log) = self.shared.logs.get_mut(&id) {
                     self.shared.schedule.mark_dirty(log);
+                    self.shared.schedule.resume_flush(log);
                 }
             }
         }
@@ -281,6 +309,14 @@ impl Store {
                 }
             }
             Then::Trim(at) => Segments::trim_segment(shared, at),
+            Then::Cut(id) => {
+                self.reader.forget_lookups(id);
+                if shared.logs.get(&id).is_some() {
+                    shared.schedule.emit_event(StoreEvent::Cut(id));
+                }
+                // Reads of the cut segments were discarded.
+                shared.schedule.emit_readable(&mut shared.logs, id);
+            }
             Then::Stopped => self.handle_clean_marker(),
         }
     }

@@ -29,8 +29,7 @@ impl Store {
         let id = self.shared.logs.next_id();
         let mut log = Box::new(Log::new(id, tp, config));
         log.unflushed_since = now.instant;
-        log.birth = self.shared.manifest.push(Record::LogCreate { log: id, tp });
-        log.gate = log.birth;
+        log.hold_writes(self.shared.manifest.push(Record::LogCreate { log: id, tp }));
         self.shared.logs.insert(log);
         id
     }
@@ -41,6 +40,7 @@ impl Store {
             && log.config != config
         {
             log.config = config;
+            self.shared.manifest.update_replica(log);
             if log.raise_stored() {
                 self.shared.schedule.emit_advanced(log);
             }
@@ -48,7 +48,8 @@ impl Store {
         }
     }
 
-    /// Raises the high watermark. Nothing above it is deleted, and later journal groups record it.
+    /// Raises the high watermark. Nothing above it is deleted, and later journal groups record it. A log that is being cut
+    /// ignores the call.
     ///
     /// # Panics
     /// If `upto` is above the stored end.
@@ -57,6 +58,12 @@ impl Store {
             // The caller may hold the id of a deleted log.
             return;
         };
+        if log.replica.is_some() {
+            if log.is_cutting() {
+                return;
+            }
+            log.producers.keep_undo_from(upto.min(log.flushed_upto));
+        }
         assert!(upto <= log.stored_upto, "only what is stored is shown");
         log.committed_upto = log.committed_upto.max(upto);
         let visible = log.committed_upto;
@@ -65,23 +72,16 @@ impl Store {
 
     /// Starts a leader epoch at the log end. The epoch is durable before any of its appends is acknowledged. An epoch that
     /// is not newer than the current one is ignored.
+    ///
+    /// # Panics
+    /// If the log is being cut.
     pub fn start_epoch(&mut self, _now: Now, id: LogId, epoch: LeaderEpoch) {
         let Some(log) = self.shared.logs.get_mut(&id) else {
             // The caller may hold the id of a deleted log.
             return;
         };
-        if log.epochs.newest().is_some_and(|newest| epoch <= newest) {
-            return;
-        }
-        log.epoch = epoch;
-        log.epochs.start(epoch, log.log_end);
-        let record = Record::EpochStart {
-            log: id,
-            epoch,
-            start: log.log_end,
-        };
-        log.gate = self.shared.manifest.push(record);
-        debug_assert!(log.gate > log.birth, "a log is recorded before its epochs");
+        assert!(!log.is_cutting(), "a leader never truncates");
+        self.shared.manifest.start_epoch(log, epoch);
     }
 
     /// Forgets the aborted transactions of a log. Readers of committed records then see their records.
@@ -98,6 +98,9 @@ impl Store {
             return;
         };
         let before = before.min(log.committed_upto);
+        if log.is_cutting() {
+            return;
+        }
         if before <= log.log_start {
             self.shared
                 .schedule

@@ -15,6 +15,7 @@ use super::stop::StopPhase;
 use crate::buffers::arena::Arena;
 use crate::cache::BlockCache;
 use crate::config::StoreConfig;
+use crate::cuts::Cuts;
 use crate::format::chain;
 use crate::io::FileOp;
 use crate::io::outbox::{Outbox, Purpose};
@@ -22,7 +23,7 @@ use crate::io::space::FreeSpace;
 use crate::io::watchdog::Watchdog;
 use crate::journal::Journal;
 use crate::log::LogConfig;
-use crate::log::state::{Hole, Log};
+use crate::log::state::{Hole, Log, Replica};
 use crate::log::table::Logs;
 use crate::log::write_buffer::BufferedBatch;
 use crate::manifest::{Manifest, ManifestFile};
@@ -71,6 +72,7 @@ impl Store {
             reader: Reader::default(),
             retention: RetentionCursor::new(now),
             compactor: Compactor::default(),
+            cuts: Cuts::default(),
             watchdog: Watchdog::new(config.stall),
             arena: Arena::default(),
             stop: StopPhase::Running,
@@ -90,6 +92,14 @@ impl Store {
         log.epochs = recovered.epochs;
         log.producers = recovered.producers;
         log.producers.transactions_mut().trim(recovered.log_start);
+        log.cut = recovered.cut;
+        if recovered.replica.is_replicated {
+            log.replica = Some(Replica::new(recovered.replica));
+            log.committed_upto = recovered.replica.floor;
+            log.producers
+                .transactions_mut()
+                .reveal_markers(recovered.replica.floor);
+        }
         log.snapshots.extend(recovered.snapshot_upto);
         // The snapshot may be older than the newest compaction.
         let clean = recovered.segments.iter();

@@ -5,6 +5,7 @@
 //! Invariants: the id of a deleted log gets an empty or negative answer, never a panic.
 //! Source: docs/design/storage.md#layout.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use model::ids::{ProducerId, TopicPartition};
@@ -67,6 +68,29 @@ impl Store {
             .collect();
         logs.sort_unstable();
         logs
+    }
+
+    /// The log of a partition.
+    #[must_use]
+    pub fn log_of(&self, tp: TopicPartition) -> Option<LogId> {
+        self.shared.logs.by_partition().get(&tp).copied()
+    }
+
+    /// The chain hash at the log end. Equal replicas differ in it if one started over or copied compacted batches.
+    #[must_use]
+    pub fn chain(&self, id: LogId) -> Option<u64> {
+        self.shared.logs.get(&id).map(|log| log.chain)
+    }
+
+    /// The ranges of a log that are known to be unreadable.
+    pub fn holes(&self, id: LogId) -> impl Iterator<Item = Range<Offset>> {
+        let holes = self
+            .shared
+            .logs
+            .get(&id)
+            .into_iter()
+            .flat_map(|log| &log.holes);
+        holes.map(|hole| hole.from..hole.upto)
     }
 
     /// Offsets and epoch of a log.
@@ -146,15 +170,10 @@ impl Store {
     /// Compaction has changed no batch from this offset on.
     #[must_use]
     pub fn compacted_upto(&self, id: LogId) -> Offset {
-        let segments = self
-            .shared
+        self.shared
             .logs
             .get(&id)
-            .into_iter()
-            .flat_map(|log| &log.segments);
-        // Compacted segments are the oldest ones.
-        let clean = segments.map_while(|segment| segment.clean_upto);
-        clean.max().unwrap_or(Offset::ZERO)
+            .map_or(Offset::ZERO, |log| log.compacted_upto())
     }
 
     /// The meters of this store.

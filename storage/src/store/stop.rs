@@ -117,6 +117,9 @@ impl Store {
                 "segments hold every batch before they are sealed"
             );
             self.segments.derived().take_snapshot(&mut self.shared, id);
+            self.shared
+                .manifest
+                .update_replica(self.shared.logs.live_mut(id));
         }
     }
 

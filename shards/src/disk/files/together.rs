@@ -43,6 +43,8 @@ pub(super) struct Helper {
     filler: Filler,
     /// The channel to the thread for slow work, started on first use.
     housekeeping: Option<Sender<FileRequest>>,
+    /// The same for truncations, which must not wait for a compaction.
+    cutting: Option<Sender<FileRequest>>,
 }
 
 impl Helper {
@@ -54,6 +56,7 @@ impl Helper {
             whole,
             filler: Filler::Unmade(driver),
             housekeeping: None,
+            cutting: None,
         }
     }
 
@@ -72,7 +75,7 @@ impl Helper {
             match request.op {
                 FileOp::Create { .. } | FileOp::Extend { .. } => growing.push(request),
                 // It may take minutes.
-                FileOp::Compact(_) => self.hand_over(request),
+                FileOp::Compact(_) | FileOp::Cut(_) => self.hand_over(request),
                 FileOp::Open { .. }
                 | FileOp::Replace { .. }
                 | FileOp::Load { .. }
@@ -105,15 +108,19 @@ impl Helper {
         }
     }
 
-    /// Passes a request to the low-priority housekeeping thread.
+    /// Passes a job to the thread for its kind.
     fn hand_over(&mut self, request: FileRequest) {
-        if self.housekeeping.is_none() {
-            self.housekeeping = start_housekeeping(self.root.clone()).ok();
+        let (thread, start): (_, fn(_) -> _) = match request.op {
+            FileOp::Cut(_) => (&mut self.cutting, start_cutting),
+            _ => (&mut self.housekeeping, start_housekeeping),
+        };
+        if thread.is_none() {
+            *thread = start(self.root.clone()).ok();
         }
-        let Some(housekeeping) = &self.housekeeping else {
+        let Some(thread) = thread else {
             return answer(request, Err(IoError::Device(libc::EAGAIN)));
         };
-        if let Err(error) = housekeeping.send(request) {
+        if let Err(error) = thread.send(request) {
             answer(error.into_inner(), Err(IoError::Device(libc::EAGAIN)));
         }
     }
@@ -138,6 +145,20 @@ fn start_housekeeping(root: PathBuf) -> io::Result<Sender<FileRequest>> {
                 if let Err(error) = &done {
                     tracing::warn!(%error, "a log was not compacted; it is tried again in ten minutes");
                 }
+                answer(request, done);
+            }
+        })?;
+    Ok(sender)
+}
+
+/// Starts the thread for truncations. Each store bounds its jobs, so the channel needs no bound.
+fn start_cutting(root: PathBuf) -> io::Result<Sender<FileRequest>> {
+    let (sender, receiver) = crossbeam_channel::unbounded::<FileRequest>();
+    std::thread::Builder::new()
+        .name("rapidmq-cut".into())
+        .spawn(move || {
+            for request in receiver {
+                let done = carry_out(&root, &request);
                 answer(request, done);
             }
         })?;

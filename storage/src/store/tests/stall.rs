@@ -41,7 +41,11 @@ fn turn(world: &mut World, step_ms: u64, ms: u64) -> Result<(), Fatal> {
 fn alarms(world: &World) -> Vec<Alarm> {
     let alarm = |event: &StoreEvent| match event {
         StoreEvent::Alarm(alarm) => Some(*alarm),
-        StoreEvent::Advanced(_) | StoreEvent::Readable(_) | StoreEvent::LogStartMoved(_) => None,
+        StoreEvent::Cut(_)
+        | StoreEvent::Holed(_)
+        | StoreEvent::Advanced(_)
+        | StoreEvent::Readable(_)
+        | StoreEvent::LogStartMoved(_) => None,
     };
     world.events.iter().filter_map(alarm).collect()
 }
