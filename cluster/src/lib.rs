@@ -16,6 +16,9 @@ mod node;
 mod ports;
 mod voters;
 
+#[cfg(test)]
+mod tests;
+
 pub use broker::metadata::membership::broker_of;
 pub use directory::{OpenError, decode_entry, found, found_from, join, load_image};
 pub use limits::{CHUNK_BYTES, FRAME_BYTES_MAX};

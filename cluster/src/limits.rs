@@ -40,6 +40,8 @@ pub(crate) const PROPOSALS_MAX: usize = 4_096;
 pub(crate) const PROPOSAL_BYTES_MAX: usize = raft_host::limits::UNCOMMITTED_BYTES_MAX;
 /// A proposal in a cluster is answered within this time, which covers two elections.
 pub(crate) const PROPOSAL_WAIT_MAX: Duration = Duration::from_secs(5);
+/// Messages for the controller that wait until a new leader has applied its first entry; all are repeated anyway.
+pub(crate) const EARLY_FRAMES_MAX: usize = 64;
 /// Deltas that are kept while the cores recover; more are replaced by a single one.
 pub(crate) const DELTAS_KEPT_MAX: usize = 1_024;
 

@@ -272,6 +272,7 @@ impl Node {
         while let Some(news) = self.links.news.pop_front() {
             match news {
                 News::Up(broker, incarnation) => {
+                    self.host.handle_connected();
                     self.hasten_election();
                     self.tell(Event::PeerUp(Process {
                         broker,
@@ -302,7 +303,7 @@ impl Node {
             Frame::Propose(ticket, data) => self.take_forwarded(from, ticket, data),
             Frame::Placed(ticket, position) => self.take_placement(ticket, Ok(position)),
             Frame::Declined(ticket, why) => self.take_placement(ticket, Err(why)),
-            Frame::Agent(bytes) => self.tell(Event::Frame { from, bytes }),
+            Frame::Agent(bytes) => self.take_agent_frame(from, bytes),
             Frame::Hello(_)
             | Frame::Ping(_)
             | Frame::Bye

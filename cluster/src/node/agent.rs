@@ -11,12 +11,15 @@ use broker::CoreMessage;
 use broker::controller::{Action, Agent, AgentConfig, Event, Leadership, Process};
 use broker::metadata::membership::broker_of;
 use broker::metadata::{FEATURES, Profile};
+use bytes::Bytes;
+use model::ids::BrokerId;
 use model::time::Instant;
 
 use super::Node;
 use super::proposals::Asker;
 use super::quorum::Stop;
 use crate::frame::Frame;
+use crate::limits::EARLY_FRAMES_MAX;
 use crate::ports::{Level, Output};
 
 #[derive(Debug, Default)]
@@ -25,6 +28,8 @@ pub(super) struct Hosted {
     pub(super) is_serving: bool,
     agent: Option<Agent>,
     leadership: Leadership,
+    /// Frames that arrived between the election and the start of the controller.
+    early: Vec<Event>,
 }
 
 impl Hosted {
@@ -44,6 +49,16 @@ impl Node {
             self.tell_leadership();
         }
         self.run_agent(event);
+    }
+
+    /// The first heartbeats to a new leader carry the evidence against the old one, so they must not be lost.
+    pub(super) fn take_agent_frame(&mut self, from: BrokerId, bytes: Bytes) {
+        let event = Event::Frame { from, bytes };
+        let is_early = self.host.is_leader() && !self.is_leader();
+        match is_early && self.hosted.early.len() < EARLY_FRAMES_MAX {
+            true => self.hosted.early.push(event),
+            false => self.tell(event),
+        }
     }
 
     pub(super) fn advance_agent(&mut self) {
@@ -112,7 +127,7 @@ impl Node {
         voters.sort_unstable();
         let leadership = Leadership {
             leader: leader.map(broker_of),
-            term: self.host.term(),
+            term: self.host.newest_term(),
             voters,
         };
         let old = std::mem::replace(&mut self.hosted.leadership, leadership.clone());
@@ -130,6 +145,9 @@ impl Node {
         }
         if old != leadership {
             self.run_agent(Event::Quorum(leadership));
+            for event in std::mem::take(&mut self.hosted.early) {
+                self.run_agent(event);
+            }
         }
     }
 

@@ -36,7 +36,7 @@ impl Node {
     pub fn quorum(&self) -> QuorumView {
         let mut view = QuorumView {
             leader: self.host.leader().map(broker_of),
-            term: self.host.term(),
+            term: self.host.newest_term(),
             committed: self.host.committed() + 1,
             voters: Vec::new(),
             observers: Vec::new(),

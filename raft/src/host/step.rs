@@ -97,6 +97,13 @@ impl RaftHost {
         self.note(Event::Undelivered(to));
     }
 
+    /// A link has opened. A leader sends its heartbeats now instead of at the next tick.
+    pub fn handle_connected(&mut self) {
+        if !self.is_writing() {
+            self.node.ping();
+        }
+    }
+
     /// The receiver has the whole snapshot. The leader probes it from now on, in case its answer is lost.
     pub fn handle_snapshot_delivered(&mut self, to: u64) {
         self.note(Event::SnapshotDelivered(to));
@@ -134,7 +141,9 @@ impl RaftHost {
         }
     }
 
-    fn newest_term(&self) -> u64 {
+    /// The term of [`Self::leader`]. During a write it may be ahead of this node's own.
+    #[must_use]
+    pub fn newest_term(&self) -> u64 {
         let term = self.backlog.leader.map_or(self.term(), |(term, _)| term);
         assert!(
             term >= self.term(),
