@@ -9,13 +9,14 @@
 pub mod append;
 pub mod fetch;
 pub mod lookup;
+pub(crate) mod replicated;
 pub mod waiters;
 pub mod watermark;
 
 use api::error::PartitionError;
 use api::survey::Traffic;
 use model::ids::TopicPartition;
-use model::offset::LeaderEpoch;
+use model::offset::{LeaderEpoch, Offset};
 use storage::{LogId, Store};
 
 pub use append::{AppendRules, Depth, Examined, Judged, TimeRule};
@@ -39,6 +40,10 @@ pub struct Partition {
     pub is_mirrored: bool,
     /// Present generation of leadership.
     pub leader_epoch: LeaderEpoch,
+    /// The log end when this leadership began. An earlier leader may have committed anything below it.
+    pub epoch_start: Offset,
+    /// Its followers; `None` for a sole replica.
+    pub(crate) replicated: Option<Box<replicated::Replicated>>,
     /// The high watermark.
     pub watermark: Watermark,
     /// The parked requests.
@@ -51,6 +56,12 @@ impl Partition {
     /// Prefetches the parts that an append or a fetch uses, by reading one field of each.
     pub(crate) fn touch(&self) -> u64 {
         self.log.0 ^ self.rules.segment_bytes ^ self.waiters.len() as u64
+    }
+
+    /// Whether the high watermark is at least as high as that of every earlier leader.  spec: KIP-207
+    #[must_use]
+    pub fn is_epoch_committed(&self) -> bool {
+        self.watermark.high() >= self.epoch_start
     }
 
     /// The visible offsets of its log; `None` if the log is gone.

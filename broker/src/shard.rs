@@ -8,21 +8,29 @@
 mod admin;
 mod ahead;
 mod append;
+mod commit;
 mod control;
 mod directory;
 mod elections;
 mod fetch;
+mod follow;
 mod groups;
 mod guard;
+mod handover;
+mod lead;
 mod leaders;
+mod links;
 mod login;
 mod lookup;
 mod mirror;
 mod notary;
 mod producer_ids;
 mod proposals;
+mod push;
 mod quotas;
 mod reconcile;
+mod reports;
+mod roles;
 mod stop;
 mod survey;
 mod transactions;
@@ -58,6 +66,7 @@ use directory::Directory;
 use fetch::Retries;
 use groups::ImageTopics;
 use guard::Weighing;
+use links::Peers;
 use notary::Notary;
 use producer_ids::ProducerIds;
 use proposals::Proposals;
@@ -160,6 +169,10 @@ enum Due {
     AuditHead,
     /// A backup has held transaction markers back for too long.
     MarkerHold,
+    /// Links beat, and leaders check their followers.
+    PeerTick,
+    /// Replication has more to send.
+    PeerRound,
     /// The orderly stop begins.
     Stop,
 }
@@ -171,6 +184,7 @@ pub struct Shard {
     store: Store,
     image: Arc<Image>,
     directory: Directory,
+    peers: Peers,
     groups: Host<Groups>,
     transactions: Host<Transactions>,
     errands: Errands,
@@ -222,6 +236,7 @@ impl Shard {
             store,
             image,
             directory: Directory::default(),
+            peers: Peers::default(),
             groups: Host::new(groups),
             transactions: Host::new(transactions),
             errands: Errands::default(),
@@ -255,10 +270,13 @@ impl Shard {
             Input::Command { origin, command } => self.handle_command(now, origin, command),
             Input::Io { id, outcome } => self.store.handle_io(now, id, outcome)?,
             Input::Control(message) => self.handle_control(now, message),
-            Input::Peer(_) => {}
+            Input::Peer(input) => self.handle_peer(now, input),
             Input::Answered { ticket, reply } => self.handle_answered(now, ticket, reply),
             Input::Timeout => self.handle_timeout(now)?,
             Input::RoundEnd => {
+                if self.peers.is_active {
+                    self.close_peer_round(now);
+                }
                 self.store.close_round(now);
                 self.retries.begin_round();
             }
@@ -297,7 +315,7 @@ impl Shard {
         }
     }
 
-    /// Logs in the store that belong to no partition this shard leads and are not known to be deleted.
+    /// Logs in the store that belong to no replica of this shard and are not known to be deleted.
     /// They are not served and not touched.
     #[must_use]
     pub fn orphans(&self) -> Vec<TopicPartition> {
@@ -374,7 +392,7 @@ impl Shard {
                 self.cancel_fetch(now, Origin { ticket, ..origin }, &(topic, partition));
             }
             PartitionCommand::ListOffset(query) => self.list_offset(now, origin, query),
-            PartitionCommand::EpochEnd(query) => self.epoch_end(origin, &query),
+            PartitionCommand::EpochEnd(query) => self.epoch_end(now, origin, &query),
             PartitionCommand::Producers { topic, partition } => {
                 self.producers(origin, &(topic, partition));
             }
@@ -398,6 +416,8 @@ impl Shard {
                 Due::Weighing => self.weigh(now),
                 Due::AuditHead => self.sign_chain(now),
                 Due::MarkerHold => self.release_markers(now),
+                Due::PeerTick => self.tick_peers(now),
+                Due::PeerRound => self.begin_peer_round(),
                 Due::Stop => self.begin_stop(now),
             }
         }
@@ -448,10 +468,12 @@ impl Shard {
         match *event {
             StoreEvent::Advanced(log) => self.handle_advanced(now, log),
             StoreEvent::Readable(log) => self.handle_readable(log),
-            StoreEvent::LogStartMoved(log) => self.handle_log_start_moved(log),
-            // Only a replicated log has these events.
-            StoreEvent::Cut(_) | StoreEvent::Holed(_) => {}
-            StoreEvent::Alarm(alarm) => self.outputs.push_back(Output::Alarm(alarm)),
+            StoreEvent::LogStartMoved(log) => self.handle_log_start_moved(now, log),
+            StoreEvent::Cut(log) => self.subscribe(log),
+            StoreEvent::Holed(log) => {
+                self.report_holes(log);
+            }
+            StoreEvent::Alarm(alarm) => self.handle_alarm(alarm),
         }
     }
 

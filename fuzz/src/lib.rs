@@ -20,6 +20,7 @@ pub mod kafka_stream;
 pub mod link_hello;
 pub mod login;
 pub mod metadata_codec;
+pub mod peer_frame;
 pub mod principal_rules;
 pub mod raft_files;
 pub mod raft_message;

@@ -30,6 +30,7 @@ const TARGETS: &[Target] = &[
     ("recovery", rapidmq_fuzz::recovery::run),
     ("sasl", rapidmq_fuzz::sasl::run),
     ("storage_format", rapidmq_fuzz::storage_format::run),
+    ("peer_frame", rapidmq_fuzz::peer_frame::run),
     ("principal_rules", rapidmq_fuzz::principal_rules::run),
     ("tls_records", rapidmq_fuzz::tls_records::run),
 ];

@@ -5,7 +5,7 @@
 //! Invariants: no answer names an offset above the high watermark, except the end of the present epoch.
 //! Source: docs/design/kafka.md#leader-epochs, docs/design/kafka.md#offset-lookup, docs/design/kafka.md#configs.
 
-use api::error::{DeleteRecordsError, ReadError};
+use api::error::{DeleteRecordsError, PartitionError, ReadError};
 use api::partition::{EpochEnd, ListOffset, ListedOffset, OffsetQuery};
 use model::offset::{LeaderEpoch, Offset};
 use model::time::Now;
@@ -58,6 +58,9 @@ pub fn try_lookup(
         "a lookup ends at the high watermark"
     );
     let found = match query.query {
+        OffsetQuery::Latest | OffsetQuery::MaxTimestamp if !partition.is_epoch_committed() => {
+            return LookupStep::Done(Err(ReadError::OffsetNotAvailable));
+        }
         OffsetQuery::Latest => {
             return LookupStep::Done(Ok(at(upto, Some(bounds.leader_epoch))));
         }
@@ -80,6 +83,9 @@ pub fn try_lookup(
             timestamp: Some(timestamp),
             leader_epoch: store.epoch_at(partition.log, offset),
         }),
+        TimeLookup::NotFound if !partition.is_epoch_committed() => {
+            Err(ReadError::OffsetNotAvailable)
+        }
         TimeLookup::NotFound => Ok(NOTHING),
         TimeLookup::Damaged(offset) => Err(ReadError::Damaged { offset }),
         TimeLookup::Pending => return LookupStep::Wait,
@@ -131,6 +137,11 @@ pub fn deletion_target(
     };
     if !is_allowed {
         return Err(DeleteRecordsError::Policy);
+    }
+    if !partition.is_epoch_committed() && before.is_none_or(|before| before > bounds.high_watermark)
+    {
+        // The client may know a higher watermark from the previous leader. Every client retries after this error.
+        return Err(DeleteRecordsError::Read(PartitionError::NotLeader.into()));
     }
     let before = before.unwrap_or(bounds.high_watermark);
     if before > bounds.high_watermark {

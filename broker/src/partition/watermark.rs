@@ -60,8 +60,13 @@ impl Watermark {
             stored.flushed_upto <= stored.stored_upto,
             "a flushed record counts as stored"
         );
-        let is_higher = stored.stored_upto > self.high;
-        self.high = self.high.max(stored.stored_upto);
+        self.raise(stored.stored_upto)
+    }
+
+    /// Raises the watermark to a committed offset; `true` if it rose.
+    pub fn raise(&mut self, committed: Offset) -> bool {
+        let is_higher = committed > self.high;
+        self.high = self.high.max(committed);
         is_higher
     }
 

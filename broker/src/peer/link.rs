@@ -3,7 +3,7 @@
 //! Owns: the events and actions of links, and the notices for operators.
 //! Never: frames, encrypts or authenticates; the shell does.
 //! Invariants: a link delivers whole frames in order until it closes; a link id is never reused.
-//! Source: ARCHITECTURE.md#invariants.
+//! Source: docs/design/replication.md#links.
 
 use bytes::Bytes;
 use model::ids::{BrokerId, ShardId};

@@ -2,7 +2,7 @@
 //!
 //! Owns: admission into the log, stamping of append time, parking until durable.
 //! Never: answers a waiting append before its last offset is below the high watermark (A8).
-//! Invariants: a refused batch is not in the log. A batch that is in the log is answered when it is durable, however long
+//! Invariants: a refused batch is not in the log. A sole replica answers a batch when it is durable, however long
 //! that takes: no deadline of a client makes it look refused, since a client without sequences would send it again.
 //! Source: ARCHITECTURE.md#produce; docs/design/kafka.md#validation, docs/design/kafka.md#produce,
 //! docs/design/kafka.md#idempotence.
@@ -24,12 +24,12 @@ use crate::partition::{AppendTarget, AppendWaiter, Examined, Judged, TimeRule, V
 
 /// A batch that is in the log, durable or not.
 #[derive(Clone, Copy, Debug)]
-struct Placed {
-    base_offset: Offset,
-    last_offset: Offset,
-    log_append_time: Option<i64>,
-    header: HeaderFound,
-    bounds: LogBounds,
+pub(super) struct Placed {
+    pub(super) base_offset: Offset,
+    pub(super) last_offset: Offset,
+    pub(super) log_append_time: Option<i64>,
+    pub(super) header: HeaderFound,
+    pub(super) bounds: LogBounds,
 }
 
 /// A batch on its way into a log.
@@ -37,6 +37,7 @@ struct Placed {
 pub(super) struct Candidate {
     log: LogId,
     acks: Acks,
+    timeout_ms: u32,
     batch: BytesMut,
     pub(super) info: BatchInfo,
     inspect_bytes_max: usize,
@@ -49,7 +50,7 @@ impl Shard {
             topic,
             partition,
             acks,
-            timeout_ms: _,
+            timeout_ms,
             batch,
             info,
             inspect_bytes_max,
@@ -59,11 +60,15 @@ impl Shard {
         debug_assert_eq!(info.len(), batch.len(), "the header describes this batch");
         let log = match self.locate(&topic, partition) {
             Ok(log) => log,
-            Err(error) => return self.refuse_append(origin, error.into()),
+            Err(error) => {
+                self.note_refusal(now, &info);
+                return self.refuse_append(origin, error.into());
+            }
         };
         let candidate = Candidate {
             log,
             acks,
+            timeout_ms,
             batch,
             info,
             inspect_bytes_max,
@@ -78,8 +83,16 @@ impl Shard {
 
     /// Appends a batch that has passed the transaction checks.
     pub(super) fn admit(&mut self, now: Now, origin: Origin, candidate: Candidate) {
-        let (log, acks) = (candidate.log, candidate.acks);
+        let (log, acks, timeout_ms) = (candidate.log, candidate.acks, candidate.timeout_ms);
+        if self.peers.is_active
+            && let Err(error) = self.check_batch(now, log, acks, &candidate.info)
+        {
+            return self.refuse_append(origin, error);
+        }
         match self.place(now, candidate) {
+            Ok(placed) if self.peers.is_active && self.directory.replicated(log).is_some() => {
+                self.await_replicas(now, log, &placed, (origin, acks, timeout_ms));
+            }
             Ok(placed) => self.answer_or_park(log, placed, (origin, acks)),
             Err(error) => self.refuse_append(origin, error),
         }
@@ -100,6 +113,7 @@ impl Shard {
     ) -> Result<(), AppendError> {
         let info = BatchInfo::parse_header(&batch)?;
         debug_assert_eq!(info.len(), batch.len(), "an internal write is one batch");
+        self.check_writable(now, log)?;
         let partition = self
             .directory
             .get_mut(log)
@@ -136,18 +150,16 @@ impl Shard {
                 TopicKey::Id(_) => PartitionError::UnknownTopicId,
             });
         };
-        let state = usize::try_from(partition.get())
-            .ok()
-            .and_then(|at| topic.partitions.get(at));
-        let state = state.ok_or(PartitionError::UnknownTopicOrPartition)?;
         let tp = TopicPartition {
             topic: topic.id,
             partition,
         };
-        if state.leader != Some(self.config.broker.broker) {
-            return Err(self.not_leader(tp));
-        }
-        self.directory.log_of(tp).ok_or(PartitionError::NotLeader)
+        self.directory
+            .log_of(tp)
+            .ok_or_else(|| match self.image.partition(tp) {
+                Some(_) => self.not_leader(tp),
+                None => PartitionError::UnknownTopicOrPartition,
+            })
     }
 
     fn place(&mut self, now: Now, mut candidate: Candidate) -> Result<Placed, AppendError> {
@@ -295,6 +307,13 @@ impl Shard {
 
     /// Answers the appends that became durable and wakes readers.
     pub(super) fn handle_advanced(&mut self, now: Now, log: LogId) {
+        if self.peers.is_active {
+            self.advance_follower(now, log);
+            if self.directory.replicated(log).is_some() {
+                self.advance_leader(now, log);
+                return;
+            }
+        }
         let Some(stored) = self.store.bounds(log) else {
             return;
         };
@@ -305,13 +324,22 @@ impl Shard {
             bounds.high_watermark >= stored.stored_upto,
             "with one replica every stored record is visible"
         );
+        self.release_appends(now, log, &bounds);
+        self.answer_markers(log, stored.flushed_upto);
+        self.wake_readers(log);
+    }
+
+    /// Answers the appends below the high watermark.
+    pub(super) fn release_appends(&mut self, now: Now, log: LogId, bounds: &Visible) {
         while let Some(waiter) = self
             .directory
             .get_mut(log)
             .and_then(|partition| partition.waiters.pop_append(bounds.high_watermark))
         {
             debug_assert!(
-                waiter.last_offset < stored.stored_upto,
+                self.store
+                    .bounds(log)
+                    .is_some_and(|log| waiter.last_offset < log.stored_upto),
                 "only stored records are acknowledged"
             );
             match waiter.target {
@@ -341,8 +369,6 @@ impl Shard {
                 AppendTarget::Internal(serial) => self.handle_internal_append(now, serial),
             }
         }
-        self.answer_markers(log, stored.flushed_upto);
-        self.wake_readers(log);
     }
 }
 

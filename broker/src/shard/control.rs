@@ -10,7 +10,7 @@ use model::time::Now;
 
 use super::stop::Phase;
 use super::{Output, Shard};
-use crate::ports::{CoreMessage, Notice};
+use crate::ports::CoreMessage;
 
 impl Shard {
     pub(super) fn handle_control(&mut self, now: Now, message: CoreMessage) {
@@ -25,12 +25,9 @@ impl Shard {
                 }
                 self.report_applied(index);
             }
-            CoreMessage::Notice(Notice::Answer { id, answer }) => {
-                self.handle_session_answer(now, id, *answer)
-            }
             CoreMessage::Proposed { id, result } => self.handle_proposed(now, id, result),
             CoreMessage::Quorum { id, view } => self.handle_quorum(id, view),
-            CoreMessage::Notice(_) => {}
+            CoreMessage::Notice(notice) => self.handle_notice(now, notice),
             CoreMessage::Shutdown => self.handle_shutdown(now),
         }
     }

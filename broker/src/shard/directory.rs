@@ -14,6 +14,7 @@ use model::table::Table;
 use storage::LogId;
 
 use crate::partition::Partition;
+use crate::partition::replicated::Replicated;
 
 /// Partitions of one shard.
 #[derive(Debug, Default)]
@@ -32,7 +33,6 @@ impl Directory {
             !self.logs.contains_key(&partition.tp),
             "a partition has one log"
         );
-        self.orphans.remove(&partition.tp);
         self.logs.insert(partition.tp, partition.log);
         self.by_name.insert(partition.tp, partition.log);
         let log = partition.log;
@@ -84,7 +84,19 @@ impl Directory {
         self.partitions.get_mut(&log).map(AsMut::as_mut)
     }
 
-    /// Takes a partition out; its log is the caller's to delete.
+    pub(super) fn replicated(&self, log: LogId) -> Option<&Replicated> {
+        self.get(log)?.replicated.as_deref()
+    }
+
+    pub(super) fn replicated_mut(&mut self, log: LogId) -> Option<&mut Replicated> {
+        self.get_mut(log)?.replicated.as_deref_mut()
+    }
+
+    pub(super) fn remove_orphan(&mut self, tp: TopicPartition) {
+        self.orphans.remove(&tp);
+    }
+
+    /// Takes a partition out; its log stays in the store.
     pub(super) fn remove(&mut self, log: LogId) -> Option<Partition> {
         let partition = self.partitions.remove(&log)?;
         assert_eq!(
@@ -147,7 +159,8 @@ impl Directory {
     }
 }
 
-fn whole(topic: TopicId) -> std::ops::RangeInclusive<TopicPartition> {
+/// All partitions of a topic.
+pub(super) fn whole(topic: TopicId) -> std::ops::RangeInclusive<TopicPartition> {
     let at = |partition| TopicPartition {
         topic,
         partition: PartitionId::new(partition),

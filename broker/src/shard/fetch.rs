@@ -83,7 +83,7 @@ impl Retries {
 
 impl Shard {
     pub(super) fn fetch(&mut self, now: Now, origin: Origin, fetch: Fetch) {
-        match self.locate(&fetch.topic, fetch.partition) {
+        match self.locate_leased(now, &fetch.topic, fetch.partition) {
             Ok(log) => self.advance_fetch(now, log, (origin, fetch)),
             Err(error) => self.reply(origin, PartitionReply::Fetched(Err(error.into()))),
         }
@@ -153,6 +153,7 @@ impl Shard {
     pub(super) fn handle_readable(&mut self, log: LogId) {
         self.queue_fetches(log, |need| need == FetchNeed::Device);
         self.queue_lookups(log);
+        self.resume_streams(log);
         self.groups.handle_readable(log);
         self.transactions.handle_readable(log);
     }

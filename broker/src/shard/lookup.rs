@@ -2,7 +2,7 @@
 //!
 //! Owns: parking of lookups until the device answered, of deletions until they are durable.
 //! Never: decides what the answer is; `partition::lookup` does.
-//! Invariants: a deletion is answered only after `LogStartMoved`; searches by time take turns with everything else.
+//! Invariants: a deletion is answered only when it is durable on all in-sync replicas; searches by time take turns with everything else.
 //! Source: docs/design/kafka.md#leader-epochs, docs/design/kafka.md#offset-lookup, docs/design/kafka.md#configs.
 
 use api::error::{DeleteRecordsError, PartitionError, ReadError};
@@ -20,7 +20,7 @@ use crate::partition::lookup::{self, LookupStep};
 
 impl Shard {
     pub(super) fn list_offset(&mut self, now: Now, origin: Origin, query: ListOffset) {
-        match self.locate(&query.topic, query.partition) {
+        match self.locate_leased(now, &query.topic, query.partition) {
             Ok(log) if !lookup::is_search(query.query) || self.retries.may_search() => {
                 self.advance_lookup(now, log, LookupWaiter { origin, query });
             }
@@ -50,9 +50,9 @@ impl Shard {
         }
     }
 
-    pub(super) fn epoch_end(&mut self, origin: Origin, query: &EpochEnd) {
+    pub(super) fn epoch_end(&mut self, now: Now, origin: Origin, query: &EpochEnd) {
         let located = self
-            .locate(&query.topic, query.partition)
+            .locate_leased(now, &query.topic, query.partition)
             .and_then(|log| self.directory.get(log).ok_or(PartitionError::NotLeader));
         let result = match located {
             Ok(partition) => lookup::epoch_end(partition, &self.store, query),
@@ -95,19 +95,31 @@ impl Shard {
         }
     }
 
-    /// Answers the deletions that became durable; readers below the new start learn of it.
-    pub(super) fn handle_log_start_moved(&mut self, log: LogId) {
-        let Some(bounds) = self.visible(log) else {
-            return;
-        };
-        while let Some(origin) = self
-            .directory
-            .get_mut(log)
-            .and_then(|partition| partition.waiters.pop_deletion(bounds.log_start))
-        {
-            self.reply(origin, PartitionReply::RecordsDeleted(Ok(bounds.log_start)));
-        }
+    /// Tells followers, deletions and readers of a durable log start.
+    pub(super) fn handle_log_start_moved(&mut self, now: Now, log: LogId) {
+        self.schedule_ack(log);
+        self.send_marks(log);
+        self.advance_leader(now, log);
+        self.answer_deletions(log);
         self.wake_all_readers(log);
+    }
+
+    /// Answers the deletions that no change of leader can undo.
+    pub(super) fn answer_deletions(&mut self, log: LogId) -> Option<()> {
+        let own = self.store.bounds(log)?.log_start;
+        let replicated = self.directory.replicated(log);
+        let start = replicated.map_or(own, |one| one.leader.agreed(own, |marks| marks.start));
+        let is_short = replicated.is_some_and(|one| !one.pace.has_enough_replicas(&one.leader));
+        debug_assert!(start <= own, "the leader has deleted them too");
+        while let Some(origin) = self.directory.get_mut(log)?.waiters.pop_deletion(start) {
+            self.reply(origin, PartitionReply::RecordsDeleted(Ok(start)));
+        }
+        while is_short && let Some(origin) = self.directory.get_mut(log)?.waiters.pop_any_deletion()
+        {
+            let error = DeleteRecordsError::Read(PartitionError::Busy.into());
+            self.reply(origin, PartitionReply::RecordsDeleted(Err(error)));
+        }
+        Some(())
     }
 
     fn advance_lookup(&mut self, now: Now, log: LogId, waiter: LookupWaiter) {
@@ -163,7 +175,7 @@ impl Shard {
         deleter: lookup::Deleter,
     ) -> Result<Option<Offset>, DeleteRecordsError> {
         let log = self
-            .locate(&wanted.topic, wanted.partition)
+            .locate_leased(now, &wanted.topic, wanted.partition)
             .map_err(ReadError::from)?;
         let gone = || DeleteRecordsError::Read(PartitionError::NotLeader.into());
         let partition = self.directory.get_mut(log).ok_or_else(gone)?;
@@ -172,10 +184,15 @@ impl Shard {
         }
         let (before, bounds) =
             lookup::deletion_target(partition, &self.store, wanted.before, deleter)?;
-        if before <= bounds.log_start && !partition.waiters.has_deletion() {
+        if before <= bounds.log_start
+            && !partition.waiters.has_deletion()
+            && partition.replicated.is_none()
+        {
             return Ok(Some(bounds.log_start));
         }
-        if !partition.waiters.has_room_for_deletion() {
+        let replicated = partition.replicated.as_ref();
+        let is_short = replicated.is_some_and(|one| !one.pace.has_enough_replicas(&one.leader));
+        if is_short || !partition.waiters.has_room_for_deletion() {
             return Err(DeleteRecordsError::Read(PartitionError::Busy.into()));
         }
         assert!(
@@ -190,6 +207,7 @@ impl Shard {
         if before > bounds.log_start {
             self.store.delete_records(now, log, before);
         }
+        self.advance_leader(now, log);
         Ok(None)
     }
 }

@@ -47,6 +47,12 @@ impl Shard {
                 "the topic is not mirrored".to_owned(),
             ));
         }
+        if partition.replicated.is_some() {
+            // Followers compare logs by leader epochs, and those of a mirrored log are the source's.
+            return Err(AppendError::InvalidRecord(
+                "a mirrored topic must have one replica".to_owned(),
+            ));
+        }
         if at != end {
             return Err(AppendError::InvalidRecord(format!(
                 "the log ends at offset {end}, not at {at}"

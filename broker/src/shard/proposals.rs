@@ -83,6 +83,14 @@ pub(super) struct Proposals {
     next: u64,
 }
 
+impl Proposals {
+    /// An unused id. The outcome of a proposal that is not pending is ignored.
+    pub(super) fn next_id(&mut self) -> u64 {
+        self.next += 1;
+        self.next - 1
+    }
+}
+
 impl Shard {
     /// Proposes a change; false (and the client is answered) if too many wait already.
     pub(super) fn propose(&mut self, now: Now, command: MetadataCommand, pending: Pending) -> bool {
@@ -125,8 +133,7 @@ impl Shard {
             self.answer_failed(pending, &MetadataError::LimitReached(what));
             return false;
         }
-        let id = self.proposals.next;
-        self.proposals.next += 1;
+        let id = self.proposals.next_id();
         let deadline = now.instant.after(PROPOSAL_TIMEOUT);
         let timer = self.deadlines.insert(deadline, Due::Proposal(id));
         debug_assert!(

@@ -18,6 +18,7 @@ use storage::LogId;
 use super::{Due, Output, Shard};
 use crate::partition::AppendTarget;
 use crate::partition::fetch::empty;
+use crate::partition::replicated::Replicated;
 
 /// How long a core with a guard goes on after it was told to stop, so that the events of all cores reach the audit log.
 const AUDIT_GRACE: Duration = Duration::from_millis(200);
@@ -58,6 +59,7 @@ impl Shard {
         for log in self.directory.logs() {
             self.finish_readers(log);
         }
+        self.stop_links(now);
         self.expire_all_proposals();
         self.refuse_producer_ids(&MetadataError::TimedOut);
         self.store.begin_shutdown(now);
@@ -152,6 +154,13 @@ impl Shard {
                 // Its client is answered when the host gives its partitions up.
                 AppendTarget::Internal(_) => {}
             }
+        }
+        let producers = self
+            .directory
+            .replicated_mut(log)
+            .map(Replicated::take_producers);
+        for origin in producers.unwrap_or_default() {
+            self.reply(origin, PartitionReply::Appended(Err(AppendError::TimedOut)));
         }
         while let Some(origin) = self
             .directory

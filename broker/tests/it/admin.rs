@@ -290,10 +290,11 @@ fn every_delta_is_reported_as_applied_in_order() {
 #[test]
 fn logs_of_unknown_topics_are_kept_and_reported() {
     let mut rig = Rig::new();
+    let registered = Arc::clone(&rig.image);
     let id = rig.create("t", &[]);
     rig.fill("t", 2);
     let full = Arc::clone(&rig.image);
-    rig.image = Arc::new(Image::default());
+    rig.image = registered;
     rig.restart();
     assert_eq!(rig.shard().orphans().len(), 1);
     let one = batch(rig.now.wall.as_millis(), 1);

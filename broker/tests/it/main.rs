@@ -44,6 +44,8 @@ mod producers;
 #[cfg(test)]
 mod quotas;
 #[cfg(test)]
+mod replication;
+#[cfg(test)]
 mod rig;
 #[cfg(test)]
 mod sequence;
@@ -52,3 +54,5 @@ mod stop;
 mod survey;
 #[cfg(test)]
 mod transactions;
+#[cfg(test)]
+mod trio;

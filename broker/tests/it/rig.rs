@@ -406,7 +406,7 @@ pub(crate) fn quorum_view() -> QuorumView {
     }
 }
 
-fn start(
+pub(crate) fn start(
     disk: &mut TestDisk,
     broker: &Arc<BrokerConfig>,
     (image, now): (&Arc<Image>, Now),

@@ -1,0 +1,521 @@
+//! Replicated partitions as clients and operators see them.
+//!
+//! Owns: the tests of acknowledgements, failover, the ISR, leases and flow control.
+//! Never: runs a controller; each test decides when to fence.
+//! Invariants: node 0 leads first.
+//! Source: docs/design/replication.md#what-clients-see.
+
+use api::error::{AppendError, PartitionError, ReadError};
+use api::partition::{Acks, Append, DeleteRecords, Isolation, ListOffset, OffsetQuery};
+use api::{PartitionCommand, PartitionReply, Ticket};
+use broker::metadata::{Election, ElectionKind, MetadataCommand, ReplicaCommand, Standing};
+use broker::peer::{FlowLimits, PeerInput, Role};
+use broker::ports::{Notice, Report};
+use broker::{CoreMessage, Input};
+use bytes::{Bytes, BytesMut};
+use model::ids::PartitionId;
+use model::offset::Offset;
+use model::time::Instant;
+
+use crate::ask::{append, batch, fetch, large_batch, named, offsets, sequenced};
+use crate::disk::{Hold, TestDisk};
+use crate::trio::{TP, Trio, WALL_MS, id};
+
+type Outcome = Option<Result<u64, AppendError>>;
+
+const NOT_LEADER: Outcome = Some(Err(AppendError::Partition(PartitionError::NotLeader)));
+const ALL: &[usize] = &[0, 1, 2];
+const TIGHT: FlowLimits = FlowLimits {
+    window_bytes: 20_000,
+    shared_window_bytes: 10_000,
+    read_bytes: 10_000,
+};
+
+impl Trio {
+    fn produce(&mut self, node: usize, acks: Acks, batch: BytesMut) -> Ticket {
+        self.send(
+            node,
+            PartitionCommand::Append(Append {
+                acks,
+                ..append("t", batch)
+            }),
+        )
+    }
+
+    fn produce_to(&mut self, partition: u32) -> Ticket {
+        let partition = PartitionId::new(partition);
+        self.send(
+            0,
+            PartitionCommand::Append(Append {
+                partition,
+                ..append("t", batch(WALL_MS, 1))
+            }),
+        )
+    }
+
+    fn outcome(&mut self, ticket: Ticket) -> Outcome {
+        match self.answer(ticket)? {
+            PartitionReply::Appended(result) => Some(result.map(|one| one.base_offset.get())),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn write(&mut self, node: usize, acks: Acks, records: usize) -> Outcome {
+        let ticket = self.produce(node, acks, batch(WALL_MS, records));
+        self.outcome(ticket)
+    }
+
+    fn write_sequence(&mut self, node: usize, sequence: u32) -> Outcome {
+        let ticket = self.produce(node, Acks::All, sequenced(WALL_MS, 1, (5, 0, sequence)));
+        self.outcome(ticket)
+    }
+
+    fn read(&mut self, node: usize, offset: u64) -> Result<Vec<(u64, u64)>, ReadError> {
+        let ticket = self.send(node, PartitionCommand::Fetch(fetch("t", offset)));
+        match self.answer(ticket) {
+            Some(PartitionReply::Fetched(result)) => result.map(|fetched| offsets(&fetched)),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn latest(&mut self, node: usize) -> Result<u64, ReadError> {
+        let query = ListOffset {
+            query: OffsetQuery::Latest,
+            topic: named("t"),
+            partition: TP.partition,
+            leader_epoch: None,
+            isolation: Isolation::ReadUncommitted,
+        };
+        let ticket = self.send(node, PartitionCommand::ListOffset(query));
+        match self.answer(ticket) {
+            Some(PartitionReply::Offset(result)) => result.map(|found| found.offset.unwrap().get()),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn delete_before(&mut self, before: u64) -> Ticket {
+        let (topic, partition, before) = (named("t"), TP.partition, Some(Offset::new(before)));
+        self.send(
+            0,
+            PartitionCommand::DeleteRecords(DeleteRecords {
+                topic,
+                partition,
+                before,
+            }),
+        )
+    }
+
+    fn elect(&mut self, node: usize, kind: ElectionKind) {
+        self.decide(ReplicaCommand::Elect(vec![Election {
+            tp: TP,
+            partition_epoch: self.record().partition_epoch,
+            leader: id(node),
+            epoch: self.epoch(node),
+            kind,
+        }]));
+        assert_eq!(self.replica(node).role, Role::Leader);
+    }
+
+    fn lose(&mut self, node: usize) {
+        self.nodes[node].is_cut = true;
+        self.set_standing(node, Standing::Fenced);
+    }
+
+    fn regain(&mut self, node: usize) {
+        self.nodes[node].is_cut = false;
+        self.set_standing(node, Standing::Active);
+        self.pass(1_000);
+    }
+
+    /// The node returns with an empty disk, which claims to be the old one.
+    fn forget(&mut self, node: usize) {
+        self.nodes[node].disk = TestDisk::new();
+        self.restart(node);
+        self.register(node);
+    }
+
+    fn bytes_to(&self, node: usize) -> usize {
+        self.sent
+            .iter()
+            .filter(|sent| sent.0 == node)
+            .map(|sent| sent.2.len())
+            .sum()
+    }
+}
+
+#[test]
+fn acks_all_waits_for_every_disk_and_no_disk_delays_the_push() {
+    for slow in 0..3 {
+        let mut trio = Trio::new();
+        trio.nodes[slow].disk.hold = Hold::Writes;
+        let ticket = trio.produce_to(0);
+        assert_eq!(trio.outcome(ticket), None);
+        assert_eq!(trio.ends(), [1; 3]);
+        assert_eq!(trio.write(0, Acks::Leader, 1), (slow != 0).then_some(Ok(1)));
+        assert_eq!(trio.read(0, 0), Ok(vec![]));
+        trio.release(slow);
+        assert_eq!(trio.outcome(ticket), Some(Ok(0)));
+        assert_eq!(trio.read(0, 0), Ok(vec![(0, 0), (1, 1)]));
+    }
+}
+
+#[test]
+fn memory_topic_counts_what_replicas_have_received() {
+    let configs = [
+        ("rapidmq.durability", "memory"),
+        ("rapidmq.flush.interval.ms", "10000"),
+    ];
+    let mut trio = Trio::with(&[ALL], &configs);
+    assert_eq!(trio.write(0, Acks::All, 1), Some(Ok(0)));
+    assert_eq!(trio.replica(1).bounds.flushed_upto, Offset::ZERO);
+    trio.lose(0);
+    assert_eq!(trio.write(1, Acks::All, 1), Some(Ok(1)));
+    trio.nodes[2].is_cut = true;
+    assert_eq!(trio.write(1, Acks::All, 1), None);
+}
+
+#[test]
+fn round_sends_one_frame_per_link_and_idle_partitions_send_nothing() {
+    let mut trio = Trio::with(&[ALL; 50], &[]);
+    trio.sent.clear();
+    for partition in 0..50 {
+        trio.produce_to(partition);
+    }
+    trio.run();
+    assert_eq!(
+        trio.sent.iter().map(|sent| sent.0).collect::<Vec<_>>(),
+        [1, 2, 0, 0]
+    );
+    trio.pass(2_000);
+    assert_eq!(trio.replica(2).high_watermark, Offset::new(1));
+    trio.sent.clear();
+    trio.pass(1_000);
+    assert_eq!(trio.bytes_to(1), 10 * 19, "ten beats");
+}
+
+#[test]
+fn deposed_leader_names_its_successor_and_drops_its_tail() {
+    let mut trio = Trio::new();
+    trio.write(0, Acks::All, 1);
+    trio.nodes[0].is_cut = true;
+    let ticket = trio.produce_to(0);
+    trio.lose(0);
+    let Some(Err(AppendError::Partition(PartitionError::LedBy(leader)))) = trio.outcome(ticket)
+    else {
+        panic!("no hint");
+    };
+    assert_eq!(leader.endpoint.id, id(1));
+    assert_eq!(trio.write(1, Acks::All, 3), Some(Ok(1)));
+    trio.regain(0);
+    trio.elect(0, ElectionKind::Preferred);
+    assert_eq!(trio.read(0, 1), Ok(vec![(1, 3)]));
+}
+
+#[test]
+fn subscription_ahead_of_the_leaders_metadata_costs_no_time() {
+    let mut trio = Trio::new();
+    trio.nodes[1].is_behind = true;
+    trio.lose(0);
+    trio.nodes[1].is_behind = false;
+    trio.run();
+    assert_eq!(trio.write(1, Acks::All, 1), Some(Ok(0)));
+}
+
+#[test]
+fn new_leader_hides_its_watermark_and_holds_duplicates_until_they_are_committed() {
+    let mut trio = Trio::new();
+    assert_eq!(trio.write_sequence(0, 0), Some(Ok(0)));
+    trio.nodes[2].is_behind = true;
+    trio.lose(0);
+    assert_eq!(trio.latest(1), Err(ReadError::OffsetNotAvailable));
+    assert_eq!(trio.read(1, 1), Ok(vec![]));
+    let again = trio.produce(1, Acks::All, sequenced(WALL_MS, 1, (5, 0, 0)));
+    assert_eq!(trio.outcome(again), None);
+    trio.nodes[2].is_behind = false;
+    assert_eq!(trio.outcome(again), Some(Ok(0)));
+    assert_eq!(trio.latest(1), Ok(1));
+}
+
+#[test]
+fn batch_does_not_overtake_the_refused_first_one_of_its_producer() {
+    let mut trio = Trio::new();
+    trio.write(0, Acks::All, 1);
+    assert!(matches!(trio.write_sequence(1, 0), Some(Err(_))));
+    trio.lose(0);
+    assert_eq!(
+        trio.write_sequence(1, 1),
+        Some(Err(AppendError::OutOfOrder {
+            expected: 0,
+            got: 1
+        }))
+    );
+    assert_eq!(trio.write_sequence(1, 0), Some(Ok(1)));
+    assert_eq!(trio.write_sequence(1, 1), Some(Ok(2)));
+}
+
+#[test]
+fn slow_follower_leaves_the_isr_and_returns_after_a_rest() {
+    let mut trio = Trio::new();
+    trio.nodes[2].disk.hold = Hold::Writes;
+    let ticket = trio.produce_to(0);
+    trio.pass(1_400);
+    assert_eq!(trio.outcome(ticket), None);
+    trio.pass(300);
+    assert_eq!(trio.outcome(ticket), Some(Ok(0)));
+    assert!(trio.has_logged("partition t/0: broker 2 does not acknowledge in time"));
+    trio.release(2);
+    trio.pass(4_000);
+    assert_eq!(trio.isr(), [0, 1]);
+    trio.pass(1_500);
+    assert_eq!(trio.isr(), ALL);
+}
+
+#[test]
+fn lag_never_shrinks_the_isr_below_its_minimum() {
+    let mut trio = Trio::with(&[ALL], &[("min.insync.replicas", "3")]);
+    trio.nodes[2].is_cut = true;
+    let ticket = trio.produce_to(0);
+    let hasty = Append {
+        timeout_ms: 500,
+        ..append("t", batch(WALL_MS, 1))
+    };
+    let hasty = trio.send(0, PartitionCommand::Append(hasty));
+    trio.pass(500);
+    assert_eq!(trio.outcome(hasty), Some(Err(AppendError::TimedOut)));
+    trio.pass(10_000);
+    assert_eq!(trio.isr(), ALL);
+    assert_eq!(
+        trio.outcome(ticket),
+        Some(Err(AppendError::NotEnoughReplicasAfterAppend))
+    );
+    assert_eq!(
+        trio.write(0, Acks::All, 1),
+        Some(Err(AppendError::NotEnoughReplicas))
+    );
+    trio.regain(2);
+    assert_eq!(trio.write(0, Acks::All, 1), Some(Ok(2)));
+}
+
+#[test]
+fn watermark_stands_still_below_the_minimum() {
+    let mut trio = Trio::new();
+    trio.lose(1);
+    trio.lose(2);
+    assert_eq!(
+        trio.write(0, Acks::All, 1),
+        Some(Err(AppendError::NotEnoughReplicas))
+    );
+    assert_eq!(trio.write(0, Acks::Leader, 1), Some(Ok(0)));
+    assert_eq!(trio.latest(0), Ok(0));
+    trio.regain(1);
+    assert_eq!(trio.latest(0), Ok(1));
+}
+
+#[test]
+fn leader_that_reaches_no_follower_resigns() {
+    let mut trio = Trio::new();
+    trio.nodes[0].is_cut = true;
+    trio.produce_to(0);
+    trio.pass(1_700);
+    assert_eq!((trio.record().leader, trio.isr().len()), (Some(id(1)), 3));
+}
+
+#[test]
+fn followers_keep_the_lease_of_an_idle_partition_without_a_quorum() {
+    let mut trio = Trio::new();
+    trio.has_quorum = false;
+    trio.notify(0, Notice::Lease(Instant::ZERO));
+    trio.pass(5_000);
+    assert_eq!(trio.write(0, Acks::All, 1), Some(Ok(0)));
+    trio.nodes[2].is_cut = true;
+    trio.pass(2_000);
+    assert_eq!(trio.write(0, Acks::Leader, 1), NOT_LEADER);
+    assert_eq!(trio.read(0, 0), Err(PartitionError::NotLeader.into()));
+}
+
+#[test]
+fn followers_that_know_a_new_leader_confirm_the_old_one_no_longer() {
+    let mut trio = Trio::new();
+    trio.notify(0, Notice::Lease(Instant::ZERO));
+    trio.pass(500);
+    trio.nodes[0].is_behind = true;
+    trio.set_standing(0, Standing::Fenced);
+    assert_eq!(trio.write(0, Acks::Leader, 1), NOT_LEADER);
+}
+
+#[test]
+fn restarted_core_takes_no_role_before_its_registration() {
+    let mut trio = Trio::new();
+    trio.write(0, Acks::All, 2);
+    trio.restart(0);
+    assert_eq!(trio.write(0, Acks::Leader, 1), NOT_LEADER);
+    trio.notify(
+        0,
+        Notice::Summarize {
+            ticket: 1,
+            partitions: vec![TP],
+        },
+    );
+    assert!(
+        matches!(&trio.reports[..], [Report::Summaries { logs, .. }] if logs[0].end.get() == 2)
+    );
+    trio.register(0);
+    trio.pass(1_000);
+    assert_eq!(
+        (trio.replica(0).role, trio.isr().len()),
+        (Role::Follower, 3)
+    );
+}
+
+#[test]
+fn deletion_is_answered_when_no_failover_can_undo_it() {
+    let mut trio = Trio::new();
+    trio.write(0, Acks::All, 3);
+    trio.nodes[1].disk.hold = Hold::Writes;
+    let tickets = [(); 2].map(|()| {
+        let ticket = trio.delete_before(2);
+        assert!(trio.answer(ticket).is_none());
+        ticket
+    });
+    trio.release(1);
+    for ticket in tickets {
+        assert!(matches!(
+            trio.answer(ticket),
+            Some(PartitionReply::RecordsDeleted(Ok(_)))
+        ));
+    }
+    trio.lose(0);
+    assert!(matches!(trio.read(1, 1), Err(ReadError::OutOfRange { .. })));
+}
+
+#[test]
+fn sole_replica_with_a_trimmed_log_gains_followers() {
+    let mut trio = Trio::with(&[&[0]], &[]);
+    trio.write(0, Acks::All, 3);
+    trio.write_sequence(0, 0);
+    trio.delete_before(2);
+    trio.run();
+    trio.decide(ReplicaCommand::Grow(vec![(TP, id(1)), (TP, id(2))]));
+    trio.pass(1_000);
+    assert_eq!(trio.isr(), ALL);
+    trio.elect(2, ElectionKind::Preferred);
+    assert_eq!(trio.write_sequence(2, 0), Some(Ok(3)));
+    assert_eq!(
+        (trio.ends(), trio.replica(2).bounds.log_start.get()),
+        ([4; 3], 2)
+    );
+}
+
+#[test]
+fn eligible_replica_with_a_lying_disk_is_reported() {
+    let mut trio = Trio::new();
+    trio.write(0, Acks::All, 1);
+    trio.lose(2);
+    trio.forget(1);
+    assert!(trio.has_logged("broker 1 has lost records"));
+    assert_eq!(trio.record().elr, []);
+    trio.pass(1_000);
+    assert_eq!(trio.isr(), [0, 1]);
+}
+
+#[test]
+fn committed_records_are_cut_only_after_an_unclean_election() {
+    for (kind, role, end) in [
+        (ElectionKind::Compared, Role::Diverged, 3),
+        (ElectionKind::Unclean, Role::Follower, 0),
+    ] {
+        for deleted in [0, 3] {
+            let mut trio = Trio::new();
+            trio.write(0, Acks::All, 3);
+            trio.delete_before(deleted);
+            trio.pass(200);
+            (0..3).rev().for_each(|node| trio.lose(node));
+            trio.forget(0);
+            trio.elect(0, kind);
+            trio.regain(2);
+            assert_eq!(
+                (trio.replica(2).role, trio.ends()[2]),
+                (role, end),
+                "{:?}",
+                trio.lines
+            );
+        }
+    }
+}
+
+#[test]
+fn follower_without_credit_slows_producers_down() {
+    let mut trio = Trio::new();
+    trio.nodes[0].shard.limit_flow(TIGHT);
+    trio.nodes[2].disk.hold = Hold::Writes;
+    let mut held = Vec::new();
+    for acks in [Acks::Leader, Acks::None].repeat(4) {
+        let ticket = trio.produce(0, acks, large_batch(WALL_MS, 10_000));
+        held.extend(trio.outcome(ticket).is_none().then_some(ticket));
+    }
+    assert_eq!((trio.ends(), held.len()), ([8, 8, 2], 6));
+    trio.release(2);
+    assert!(
+        held.into_iter()
+            .all(|ticket| matches!(trio.outcome(ticket), Some(Ok(_))))
+    );
+}
+
+#[test]
+fn catch_up_from_disk_leaves_credit_for_live_records() {
+    let mut trio = Trio::with(&[&[0], ALL], &[]);
+    trio.nodes[0].shard.limit_flow(TIGHT);
+    for _ in 0..40 {
+        trio.produce(0, Acks::All, large_batch(WALL_MS, 100_000));
+        trio.run();
+    }
+    trio.nodes[1].disk.hold = Hold::Writes;
+    trio.decide(ReplicaCommand::Grow(vec![(TP, id(1))]));
+    trio.pass(1_000);
+    trio.notify(0, Notice::Probe);
+    assert!(
+        matches!(&trio.reports[..], [Report::Health(health)] if health.lag == [(id(1), 40), (id(2), 0)])
+    );
+    trio.produce_to(1);
+    trio.run();
+    let replicas = trio.nodes[1].shard.replicas();
+    assert!(
+        replicas
+            .iter()
+            .all(|(_, replica)| replica.bounds.log_end.get() == 1)
+    );
+    trio.release(1);
+    assert_eq!(
+        trio.replica(1).bounds.stored_upto.get(),
+        40,
+        "catch-up waits for no tick"
+    );
+}
+
+#[test]
+fn malformed_frame_closes_its_link_and_replication_resumes() {
+    let mut trio = Trio::new();
+    let (node, link, _) = trio.sent[0];
+    let frame = Bytes::from_static(&[9]);
+    trio.feed(node, Input::Peer(PeerInput::Frame { link, frame }));
+    trio.pass(300);
+    assert!(trio.has_logged("illegal protocol version: 9"));
+    assert_eq!(trio.write(0, Acks::All, 1), Some(Ok(0)));
+}
+
+#[test]
+fn stop_and_deletion_of_the_topic_answer_waiting_producers() {
+    let mut trio = Trio::new();
+    trio.nodes[2].is_cut = true;
+    let ticket = trio.produce_to(0);
+    trio.feed(0, Input::Control(CoreMessage::Shutdown));
+    assert_eq!(trio.outcome(ticket), Some(Err(AppendError::TimedOut)));
+    trio.lose(0);
+    let ticket = trio.produce(1, Acks::All, batch(WALL_MS, 1));
+    trio.commit(&MetadataCommand::DeleteTopics(vec![TP.topic]));
+    assert_eq!(
+        trio.outcome(ticket),
+        Some(Err(PartitionError::UnknownTopicOrPartition.into()))
+    );
+    assert_eq!(trio.nodes[2].shard.store().logs(), []);
+}
