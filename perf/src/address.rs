@@ -69,6 +69,11 @@ impl Address {
         Self::new(name, self.dial.clone())
     }
 
+    /// The single brokers of a comma-separated list.
+    pub fn each(&self) -> impl Iterator<Item = Self> {
+        self.name.split(',').map(|name| self.sibling(name.trim()))
+    }
+
     /// Opens a blocking connection.
     ///
     /// # Errors

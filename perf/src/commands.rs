@@ -55,6 +55,7 @@ fn write_json(path: &Path, report: &RunReport) -> Result<(), BenchError> {
 
 pub(crate) fn ruler(args: &RulerArgs) -> Result<bool, BenchError> {
     let prepared = ruler::server::Prepared::new(args.kind, &args.directory)?;
+    let prepared = prepared.forwarding_to(args.followers.clone())?;
     let failed = || BenchError::network("listening");
     let listener = TcpListener::bind("127.0.0.1:0").map_err(failed())?;
     let address = listener.local_addr().map_err(failed())?;

@@ -100,6 +100,9 @@ struct RulerArgs {
     /// File that receives the address as JSON.
     #[arg(long)]
     ready_file: Option<PathBuf>,
+    /// Another ruler that gets every request and must answer first; repeatable.
+    #[arg(long = "follower", value_name = "IP:PORT")]
+    followers: Vec<std::net::SocketAddr>,
 }
 
 #[derive(Debug, Args)]

@@ -126,6 +126,9 @@ pub struct RunReport {
     pub unanswered: u64,
     /// Refusals by error code, over the whole run.
     pub refused: BTreeMap<i16, u64>,
+    /// How often the run started over because leaders had changed.
+    #[serde(default)]
+    pub restarts: u32,
     /// Acknowledged against held.
     pub books: Option<Books>,
     /// The kernel's counters.
@@ -296,6 +299,12 @@ impl RunReport {
             say(format!(
                 "books      {} records acknowledged, the logs hold exactly these",
                 books.acknowledged
+            ));
+        }
+        if self.restarts > 0 {
+            say(format!(
+                "restarts   {} after a failover; the figures are those of the last run",
+                self.restarts
             ));
         }
         for warning in self.warnings() {

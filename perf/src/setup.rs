@@ -34,8 +34,8 @@ use crate::load::Load;
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 const TIMEOUT: Duration = Duration::from_secs(30);
 const TOPIC_EXISTS: i16 = 36;
-/// Unknown partition, leader not available, not the leader: a leader that was just named answers so for a moment.
-const NOT_LEADER_YET: [i16; 3] = [3, 5, 6];
+/// Unknown partition, leader not available, not the leader, offset not available: a new leader answers so for a moment.
+const NOT_LEADER_YET: [i16; 4] = [3, 5, 6, 78];
 /// A topic that was just made has no leader for a moment: up to ten seconds.
 const LEADER_TRIES: u32 = 500;
 
@@ -76,11 +76,18 @@ pub fn connect(address: SocketAddr) -> Result<TcpStream, BenchError> {
 }
 
 impl Control {
-    /// Connects and asks for versions.
+    /// Connects to the first broker of a list that answers, and asks for versions.
     ///
     /// # Errors
     /// The broker cannot be reached or does not speak Kafka.
-    pub fn open(address: Address) -> Result<Self, BenchError> {
+    pub fn open(list: Address) -> Result<Self, BenchError> {
+        let none = Err(BenchError::Usage("no address is given".to_owned()));
+        list.each().fold(none, |opened, address| {
+            opened.or_else(|_| Self::open_one(address))
+        })
+    }
+
+    fn open_one(address: Address) -> Result<Self, BenchError> {
         let stream = address.open()?;
         let failed = || BenchError::network(format!("setting up {address}"));
         stream
@@ -171,7 +178,7 @@ impl Control {
     }
 
     /// Partitions that have a leader now.
-    fn leaders(&mut self, topic: &str) -> Result<Leaders, BenchError> {
+    pub(crate) fn leaders(&mut self, topic: &str) -> Result<Leaders, BenchError> {
         let mut wanted = MetadataRequestTopic::default();
         wanted.name = Some(StrBytes::from(topic));
         let mut request = MetadataRequest::default();

@@ -1,12 +1,12 @@
-//! The blocking rulers: bare echo and bare durable path, one thread per connection.
+//! The blocking rulers: bare echo, bare durable path and bare replicated path, one thread per connection.
 //!
 //! Owns: [`Prepared`] and the choice of [`Kind`].
 //! Never: batches, lingers or polls: it is the simplest correct server.
 //! Invariants: one answer per request, in order.
 //! Source: docs/performance-method.md#rulers (bare echo, bare durable path).
 
-use std::io::{self, Write};
-use std::net::{TcpListener, TcpStream};
+use std::io::{self, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,6 +18,7 @@ use super::direct::{Aligned, BLOCK, Prewritten, round_up};
 use super::frames::{Answers, Request};
 use super::grouped;
 use crate::error::BenchError;
+use crate::setup::connect;
 use crate::wire::inbox::{Inbox, Received};
 
 /// Bytes of a ruler's prewritten file.
@@ -42,6 +43,7 @@ pub struct Prepared {
     kind: Kind,
     answers: Answers,
     file: Option<Prewritten>,
+    followers: Vec<SocketAddr>,
 }
 
 impl Prepared {
@@ -58,7 +60,21 @@ impl Prepared {
             kind,
             answers: Answers::new(1 << 20)?,
             file,
+            followers: Vec::new(),
         })
+    }
+
+    /// Forwards each request to other rulers before its own write, and answers after all of them.
+    ///
+    /// # Errors
+    /// The grouped ruler cannot forward.
+    pub fn forwarding_to(self, followers: Vec<SocketAddr>) -> Result<Self, BenchError> {
+        if self.kind == Kind::Grouped && !followers.is_empty() {
+            return Err(BenchError::Usage(
+                "the grouped ruler has no followers; use `durable`".to_owned(),
+            ));
+        }
+        Ok(Self { followers, ..self })
     }
 
     /// Serves until the process ends; connections that fail are dropped.
@@ -70,7 +86,12 @@ impl Prepared {
             (Kind::Grouped, Some(file)) => grouped::serve(listener, file, &self.answers),
             (Kind::Echo | Kind::Durable | Kind::Grouped, file) => {
                 let log = file.map(|file| Arc::new(Log::new(file)));
-                serve_each(listener, &Arc::new(self.answers), log.as_ref())
+                serve_each(
+                    listener,
+                    &Arc::new(self.answers),
+                    log.as_ref(),
+                    &self.followers,
+                )
             }
         }
     }
@@ -80,28 +101,40 @@ fn serve_each(
     listener: &TcpListener,
     answers: &Arc<Answers>,
     log: Option<&Arc<Log>>,
+    followers: &[SocketAddr],
 ) -> Result<(), BenchError> {
     for stream in listener.incoming() {
         let stream = stream.map_err(BenchError::network("accepting"))?;
         let answers = Arc::clone(answers);
         let log = log.map(Arc::clone);
+        let followers = followers
+            .iter()
+            .copied()
+            .map(connect)
+            .collect::<Result<_, _>>()?;
         thread::Builder::new()
             .name("ruler".to_owned())
             .spawn(move || {
                 // The generator closes its connections when a run is over.
-                drop(converse(stream, &answers, log.as_deref()));
+                drop(converse(stream, &answers, log.as_deref(), followers));
             })
             .map_err(BenchError::local("starting a thread"))?;
     }
     Ok(())
 }
 
-fn converse(mut stream: TcpStream, answers: &Answers, log: Option<&Log>) -> Result<(), BenchError> {
+fn converse(
+    mut stream: TcpStream,
+    answers: &Answers,
+    log: Option<&Log>,
+    mut followers: Vec<TcpStream>,
+) -> Result<(), BenchError> {
     let failed = || BenchError::network("a ruler's connection");
     stream.set_nodelay(true).map_err(failed())?;
     let mut memory = Aligned::new(0);
     let mut inbox = Inbox::default();
     let mut out = Vec::new();
+    let mut forwarded = Vec::new();
     loop {
         match inbox.receive(&mut stream).map_err(failed())? {
             Received::Closed => return Ok(()),
@@ -111,13 +144,34 @@ fn converse(mut stream: TcpStream, answers: &Answers, log: Option<&Log>) -> Resu
         out.clear();
         while let Some(frame) = inbox.next_frame()? {
             let bytes = inbox.bytes(frame);
+            forward(bytes, &mut followers, &mut forwarded).map_err(failed())?;
             if let Some(log) = log {
                 log.commit(bytes, &mut memory)?;
             }
             answers.put(&mut out, Request::read(bytes)?);
         }
+        // The answers of a follower are the same bytes as ours.
+        for follower in &mut followers {
+            follower.read_exact(&mut out).map_err(failed())?;
+        }
         write_all(&mut stream, &out).map_err(failed())?;
     }
+}
+
+fn forward(request: &[u8], followers: &mut [TcpStream], frame: &mut Vec<u8>) -> io::Result<()> {
+    if followers.is_empty() {
+        return Ok(());
+    }
+    frame.clear();
+    frame.extend(
+        u32::try_from(request.len())
+            .map_err(io::Error::other)?
+            .to_be_bytes(),
+    );
+    frame.extend_from_slice(request);
+    followers
+        .iter_mut()
+        .try_for_each(|follower| follower.write_all(frame))
 }
 
 fn write_all(stream: &mut TcpStream, out: &[u8]) -> io::Result<()> {

@@ -1,6 +1,7 @@
 //! The rulers answer every request, and the durable ones have written before.
 
-use std::net::TcpListener;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
 use std::thread;
 use std::time::Duration;
 
@@ -17,9 +18,12 @@ fn directory() -> tempfile::TempDir {
 }
 
 fn target(kind: Kind, directory: &std::path::Path) -> Target {
+    serve(Prepared::new(kind, directory).unwrap())
+}
+
+fn serve(prepared: Prepared) -> Target {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let prepared = Prepared::new(kind, directory).unwrap();
     thread::Builder::new()
         .spawn(move || prepared.serve(&listener))
         .unwrap();
@@ -50,6 +54,39 @@ fn every_ruler_answers_every_request_of_many_connections() {
         assert_eq!((report.unsent, report.unanswered), (0, 0), "{kind:?}");
         assert!(report.refused.is_empty());
     }
+}
+
+#[test]
+fn a_forwarding_ruler_answers_only_what_every_follower_has_answered() {
+    let directory = directory();
+    let second = TcpListener::bind("127.0.0.1:0").unwrap();
+    let followers = vec![
+        target(Kind::Echo, directory.path())
+            .address
+            .parse()
+            .unwrap(),
+        second.local_addr().unwrap(),
+    ];
+    let leader = Prepared::new(Kind::Echo, directory.path())
+        .unwrap()
+        .forwarding_to(followers)
+        .unwrap();
+    let mut client = TcpStream::connect(serve(leader).address).unwrap();
+    let (mut second, _) = second.accept().unwrap();
+    let (request, mut answer) = (*b"\0\0\0\x08\0\0\0\x08\0\0\0\x07", Vec::new());
+    crate::wire::produce::put_acknowledgement(&mut answer, 7, 0);
+    for reply in [&answer[..], b""] {
+        let mut forwarded = [0; 12];
+        client.write_all(&request).unwrap();
+        second.read_exact(&mut forwarded).unwrap();
+        assert_eq!(forwarded, request);
+        second.write_all(reply).unwrap();
+    }
+    drop(second);
+    client.shutdown(std::net::Shutdown::Write).unwrap();
+    let mut answers = Vec::new();
+    client.read_to_end(&mut answers).unwrap();
+    assert_eq!(answers, answer);
 }
 
 #[test]
