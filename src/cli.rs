@@ -395,14 +395,16 @@ impl Remote {
     /// The broker as a benchmark reaches it; `pid` is its process on this machine.
     ///
     /// # Errors
-    /// There is no such context, or a file with credentials cannot be used.
+    /// There is no such context, a file with credentials cannot be used, or no broker answers.
     pub(crate) fn target(&self, pid: Option<u32>) -> Result<Target, Failure> {
         let timeout = self.timeout_ms().unsigned_abs().max(1);
         let access = self.access(Duration::from_millis(timeout.into()))?;
         let is_secured = access.tls.is_some() || access.login.is_some();
+        let mut cluster = Cluster::open(&self.bootstrap()?, access.clone())?;
+        cluster.discover()?;
         Ok(Target {
             name: "rapidmq".to_owned(),
-            address: self.bootstrap()?,
+            address: cluster.addresses(),
             pid,
             directory: None,
             dial: is_secured.then(|| Arc::new(access) as _),

@@ -99,6 +99,8 @@ impl From<std::io::Error> for Failure {
             std::io::ErrorKind::TimedOut | std::io::ErrorKind::WouldBlock => Kind::TimedOut,
             std::io::ErrorKind::ConnectionRefused
             | std::io::ErrorKind::ConnectionReset
+            | std::io::ErrorKind::HostUnreachable
+            | std::io::ErrorKind::NetworkUnreachable
             | std::io::ErrorKind::BrokenPipe
             | std::io::ErrorKind::UnexpectedEof => Kind::Unavailable,
             std::io::ErrorKind::NotFound => Kind::NotFound,

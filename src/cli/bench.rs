@@ -105,7 +105,7 @@ pub(crate) struct Common {
 /// Flags of producers.
 #[derive(Debug, Args)]
 pub(crate) struct Producers {
-    /// Producing connections.
+    /// Producing connections; at least one for each broker that leads a partition.
     #[arg(short, long, default_value_t = 1)]
     connections: usize,
     /// Partitions of the topic if it is created; they are divided among the connections.
@@ -307,8 +307,10 @@ fn target(common: &Common) -> Result<Target, Failure> {
 }
 
 fn single(load: &Load, common: &Common) -> Result<(), Failure> {
-    let report = engine::bench(load, &target(common)?);
-    let removed = remove(load, common);
+    load.check().map_err(failure)?;
+    let target = target(common)?;
+    let report = engine::bench(load, &target);
+    let removed = remove(load, common, &target);
     // The run's error matters more than a failure to remove its topic.
     let report = report.map_err(failure)?;
     removed?;
@@ -327,12 +329,14 @@ fn single(load: &Load, common: &Common) -> Result<(), Failure> {
 }
 
 fn capacity(load: &Load, common: &Common, rounds: usize) -> Result<(), Failure> {
-    let outcome = ramp::ramp(load, &target(common)?, rounds, |step| {
+    load.check().map_err(failure)?;
+    let target = target(common)?;
+    let outcome = ramp::ramp(load, &target, rounds, |step| {
         output::remark(&step.line());
     });
     match outcome {
         Ok(steps) => {
-            let removed = remove(load, common);
+            let removed = remove(load, common, &target);
             // Report the measurement even if its topic cannot be removed.
             show(&steps, common)?;
             removed?;
@@ -346,7 +350,7 @@ fn capacity(load: &Load, common: &Common, rounds: usize) -> Result<(), Failure> 
             {
                 output::remark(&error.to_string());
             }
-            if remove(load, common).is_err() {
+            if remove(load, common, &target).is_err() {
                 output::remark(&format!("topic `{}` may be left behind", load.topic));
             }
             Err(broken_off(broken))
@@ -404,11 +408,11 @@ fn broken_off(broken: ramp::Broken) -> Failure {
 }
 
 /// Removes the topic that was made for the run.
-fn remove(load: &Load, common: &Common) -> Result<(), Failure> {
+fn remove(load: &Load, common: &Common, target: &Target) -> Result<(), Failure> {
     if common.topic.is_some() {
         return Ok(());
     }
-    drop_topic(&target(common)?, &load.topic)
+    drop_topic(target, &load.topic)
 }
 
 fn drop_topic(target: &Target, topic: &str) -> Result<(), Failure> {

@@ -23,7 +23,7 @@ use super::failure::{Failure, Kind};
 use super::format::{RecordFormat, as_json, delimiter};
 use super::offsets::{Bound, Position, offset_of, position};
 use super::output::Format;
-use super::records::{self, HeaderList, NewRecord, Target, leader_of};
+use super::records::{self, HeaderList, NewRecord, Target};
 use super::{Credentials, clock, output, produce};
 
 /// Records of one batch in produce mode.
@@ -226,12 +226,9 @@ fn query(args: &Cat, cluster: &mut Cluster) -> Result<(), Failure> {
         -2 => Bound::Start,
         at => Bound::Time(at),
     };
-    let offset = offset_of(
-        leader_of(cluster, &topic, partition)?,
-        name,
-        partition,
-        bound,
-    )?;
+    let offset = cluster.on_leader(&topic, partition, |leader| {
+        offset_of(leader, name, partition, bound)
+    })?;
     output::line(&format!("{name} [{partition}] offset {offset}"))
 }
 

@@ -1,9 +1,11 @@
 //! A small blocking Kafka client for the verbs of the command line.
 //!
 //! Owns: connections, version negotiation, request and response framing.
-//! Never: batches in the background, retries, or talks to a broker other than the leader it was told.
+//! Never: batches in the background; retries, except through `failover`.
 //! Invariants: one request in flight per connection.
 //! Source: docs/design/kafka.md#codec.
+
+mod failover;
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -31,9 +33,12 @@ use super::failure::{Failure, Kind};
 use super::{clock, wire_error};
 use crate::config::Endpoint;
 use crate::secrets;
+pub(crate) use failover::Coordinated;
 
 /// Bytes of one response that are accepted.
 const RESPONSE_BYTES_MAX: usize = 128 * 1024 * 1024;
+/// How long a broker may stay silent while another could be asked. A cluster replaces a silent leader in less.
+const SILENCE: Duration = Duration::from_secs(5);
 
 /// TLS and login settings for brokers.
 #[derive(Clone, Debug)]
@@ -72,6 +77,15 @@ pub(crate) enum Stream {
     Tls(Box<tls::StreamOwned<tls::ClientConnection, TcpStream>>),
 }
 
+impl Stream {
+    fn socket(&self) -> &TcpStream {
+        match self {
+            Self::Plain(socket) => socket,
+            Self::Tls(stream) => &stream.sock,
+        }
+    }
+}
+
 impl Read for Stream {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         match self {
@@ -106,6 +120,8 @@ pub(crate) struct Connection {
     /// When an expiring login must be renewed.  spec: KIP-368
     renewal: Option<(Instant, Arc<Login>)>,
     client_id: &'static str,
+    /// For the next request and its answer.
+    timeout: Duration,
 }
 
 impl Connection {
@@ -126,6 +142,7 @@ impl Connection {
             versions: BTreeMap::new(),
             renewal: None,
             client_id: access.client_id,
+            timeout: access.timeout,
         };
         connection.negotiate().map_err(|failure| match &access.tls {
             None if failure.kind() == Kind::Unavailable => failure.fix(
@@ -291,6 +308,9 @@ impl Connection {
         .map_err(|error| {
             Failure::new(Kind::Failed, format!("request cannot be encoded: {error}"))
         })?;
+        let socket = self.stream.socket();
+        socket.set_read_timeout(Some(self.timeout))?;
+        socket.set_write_timeout(Some(self.timeout))?;
         let written = self.stream.write_all(&frame);
         written
             .and_then(|()| self.stream.flush())
@@ -331,6 +351,8 @@ impl Connection {
     }
 
     fn lost(&self, error: &io::Error) -> Failure {
+        // A late answer must not be taken for that of the next request.
+        drop(self.stream.socket().shutdown(std::net::Shutdown::Both));
         let failure = Failure::from(io::Error::from(error.kind()));
         let what = match error.kind() {
             io::ErrorKind::UnexpectedEof => format!("{} closed the connection", self.address),
@@ -422,6 +444,14 @@ pub(crate) struct Cluster {
     bootstrap: Connection,
     leaders: BTreeMap<i32, Connection>,
     endpoints: BTreeMap<i32, String>,
+    /// The leader of each partition in the last metadata.
+    partitions: BTreeMap<(String, i32), i32>,
+    /// The bootstrap addresses, then those that the brokers of a cluster advertise.
+    addresses: Vec<String>,
+    /// Whether the metadata has ever shown a second broker or replica.
+    has_peers: bool,
+    is_persisting: bool,
+    sequences: failover::Sequences,
     access: Access,
 }
 
@@ -431,26 +461,29 @@ impl Cluster {
     /// # Errors
     /// None answers.
     pub(crate) fn open(bootstrap: &str, access: Access) -> Result<Self, Failure> {
-        let mut last = None;
-        for address in bootstrap.split(',').map(str::trim) {
-            match Connection::open(address, &access) {
-                Ok(bootstrap) => {
-                    return Ok(Self {
-                        bootstrap,
-                        leaders: BTreeMap::new(),
-                        endpoints: BTreeMap::new(),
-                        access,
-                    });
-                }
-                Err(failure) => last = Some(failure),
-            }
-        }
-        Err(last.unwrap_or_else(|| Failure::new(Kind::Usage, "no bootstrap address given")))
+        let addresses: Vec<_> = bootstrap.split(',').map(str::trim).collect();
+        Ok(Self {
+            bootstrap: open_any(&addresses, &access)?,
+            leaders: BTreeMap::new(),
+            endpoints: BTreeMap::new(),
+            partitions: BTreeMap::new(),
+            addresses: addresses.into_iter().map(str::to_owned).collect(),
+            has_peers: false,
+            is_persisting: false,
+            sequences: failover::Sequences::default(),
+            access,
+        })
     }
 
     /// The bootstrap connection: for everything that any broker answers.
     pub(crate) fn any(&mut self) -> &mut Connection {
+        self.bootstrap.timeout = self.access.timeout;
         &mut self.bootstrap
+    }
+
+    /// Every known address, as a bootstrap list that outlives any one broker.
+    pub(crate) fn addresses(&self) -> String {
+        self.addresses.join(",")
     }
 
     /// Asks for metadata; `None` for all topics.
@@ -465,9 +498,24 @@ impl Cluster {
         let mut request = MetadataRequest::default();
         request.allow_auto_topic_creation = creates == Creates::Missing;
         request.topics = topics.map(|names| names.iter().map(|name| named(name)).collect());
-        let response = self.bootstrap.call(&request)?;
+        let response = self.any().call(&request)?;
+        self.has_peers |= response.brokers.len() > 1;
+        for topic in &response.topics {
+            let name = topic.name.as_deref().unwrap_or_default();
+            for partition in &topic.partitions {
+                self.has_peers |= partition.replica_nodes.len() > 1;
+                self.partitions.insert(
+                    (name.to_owned(), partition.partition_index),
+                    partition.leader_id,
+                );
+            }
+        }
         for broker in &response.brokers {
-            self.endpoints.insert(broker.node_id, endpoint(broker));
+            let address = endpoint(broker);
+            if self.has_peers && !self.addresses.contains(&address) {
+                self.addresses.push(address.clone());
+            }
+            self.endpoints.insert(broker.node_id, address);
         }
         Ok(response)
     }
@@ -483,7 +531,7 @@ impl Cluster {
     ) -> Result<MetadataResponseTopic, Failure> {
         let mut tries = 0;
         loop {
-            let mut response = self.metadata(Some(&[name]), creates)?;
+            let mut response = self.persist(|cluster| cluster.metadata(Some(&[name]), creates))?;
             let topic = response.topics.pop().ok_or_else(|| {
                 Failure::new(
                     Kind::Failed,
@@ -497,6 +545,9 @@ impl Cluster {
                 return Ok(topic);
             }
             tries += 1;
+            if self.has_peers {
+                clock::pause(SILENCE / 50);
+            }
         }
     }
 
@@ -513,7 +564,11 @@ impl Cluster {
                 )
             })?;
             let opened = Connection::open(&address, &self.access).map_err(|failure| {
-                let kind = failure.kind();
+                // The name of a stopped container may no longer resolve.
+                let kind = match failure.kind() {
+                    Kind::Usage if self.has_peers => Kind::Unavailable,
+                    kind => kind,
+                };
                 Failure::new(
                     kind,
                     format!("broker {id} advertises {address}, which cannot be reached"),
@@ -523,10 +578,29 @@ impl Cluster {
             })?;
             self.leaders.insert(id, opened);
         }
-        self.leaders
+        let connection = self
+            .leaders
             .get_mut(&id)
-            .ok_or_else(|| Failure::new(Kind::Failed, "connection vanished"))
+            .ok_or_else(|| Failure::new(Kind::Failed, "connection vanished"))?;
+        connection.timeout = self.access.timeout;
+        Ok(connection)
     }
+}
+
+/// Connects to the first address that answers, or returns the failure of the first.
+fn open_any(addresses: &[&str], access: &Access) -> Result<Connection, Failure> {
+    let mut first = None;
+    for (index, address) in addresses.iter().enumerate() {
+        let mut access = access.clone();
+        if index + 1 < addresses.len() {
+            access.timeout = access.timeout.min(SILENCE);
+        }
+        match Connection::open(address, &access) {
+            Ok(connection) => return Ok(connection),
+            Err(failure) => first = first.or(Some(failure)),
+        }
+    }
+    Err(first.unwrap_or_else(|| Failure::new(Kind::Usage, "no bootstrap address given")))
 }
 
 /// A broker's advertised address, for display.

@@ -13,9 +13,9 @@ use super::Remote;
 use super::client::{Cluster, Creates};
 use super::failure::{Failure, Kind};
 use super::format::{RecordFormat, as_json};
-use super::offsets::{Bound, Position, offset_of, position, resolve};
+use super::offsets::{Position, position, resolve};
 use super::output::{self, Format};
-use super::records::{self, ReadRecord, Wanted, leader_of};
+use super::records::{self, ReadRecord, Wanted};
 
 #[derive(Debug, Args)]
 pub(crate) struct Consume {
@@ -127,6 +127,8 @@ struct Cursor {
     partition: i32,
     offset: i64,
     stop_at: Option<i64>,
+    /// The high watermark when reading began, if it stops somewhere.
+    known_end: Option<i64>,
     isolation: Isolation,
     is_done: bool,
     has_reported_end: bool,
@@ -176,18 +178,23 @@ fn open_cursors(
     let name = topic.name.as_ref().map_or("", |name| name.as_str());
     let mut cursors = Vec::new();
     for partition in partitions {
-        let leader = leader_of(cluster, topic, partition)?;
-        let offset = resolve(plan.from, leader, name, partition)?;
-        let stop_at = match (&plan.upto, plan.exits) {
-            (Some(upto), _) => Some(resolve(*upto, leader, name, partition)?),
-            (None, true) => Some(offset_of(leader, name, partition, Bound::End)?),
-            (None, false) => None,
+        let mut locate = |position| {
+            cluster.on_leader(topic, partition, |leader| {
+                resolve(position, leader, name, partition)
+            })
         };
+        let offset = locate(plan.from)?;
+        let upto = plan.upto.map(&mut locate).transpose()?;
+        let known_end = (plan.exits || upto.is_some())
+            .then(|| locate(Position::End))
+            .transpose()?;
+        let stop_at = upto.or(known_end);
         let is_done = stop_at.is_some_and(|stop| offset >= stop);
         cursors.push(Cursor {
             partition,
             offset,
             stop_at,
+            known_end,
             isolation: plan.isolation,
             is_done,
             has_reported_end: false,
@@ -208,7 +215,6 @@ fn advance(
     (cursor, wait_ms, mut left): (&mut Cursor, i32, u64),
     sink: &mut dyn FnMut(Event<'_>) -> Result<(), Failure>,
 ) -> Result<u64, Failure> {
-    let leader = leader_of(cluster, topic, cursor.partition)?;
     let wanted = Wanted {
         partition: cursor.partition,
         offset: cursor.offset,
@@ -216,7 +222,7 @@ fn advance(
         bytes_max: 4 * 1024 * 1024,
         isolation: cursor.isolation,
     };
-    let answer = records::fetch(leader, topic, wanted)?;
+    let answer = records::fetch(cluster, topic, wanted)?;
     for record in &answer.records {
         let is_past = cursor.stop_at.is_some_and(|stop| record.offset >= stop);
         if is_past || left == 0 {
@@ -226,11 +232,16 @@ fn advance(
         left -= 1;
     }
     cursor.offset = answer.next_offset;
+    // A new leader may report an older high watermark until its followers have answered.
+    let end = cursor
+        .known_end
+        .filter(|known| answer.high_watermark < *known)
+        .unwrap_or(answer.end);
     // An open transaction may hold the readable end back for minutes.
     cursor.is_done = cursor
         .stop_at
-        .is_some_and(|stop| cursor.offset >= stop.min(answer.end));
-    if cursor.offset >= answer.end && !cursor.has_reported_end {
+        .is_some_and(|stop| cursor.offset >= stop.min(end));
+    if cursor.offset >= end && !cursor.has_reported_end {
         cursor.has_reported_end = true;
         sink(Event::End {
             partition: cursor.partition,

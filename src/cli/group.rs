@@ -24,11 +24,11 @@ use kafka_wire::streams_group_describe_response::{Assignment, Subtopology};
 use kafka_wire_core::{ApiVersion, DecodeLimits, StrBytes};
 use serde_json::{Value, json};
 
-use super::client::{Cluster, Creates};
+use super::client::{Cluster, Connection, Coordinated, Creates};
 use super::failure::{Failure, Kind};
 use super::offsets::{Bound, offset_of};
 use super::output::{self, Format, Listing};
-use super::records::{self, Wanted, leader_of};
+use super::records::{self, Wanted};
 use super::wire_error;
 use super::{Remote, clock};
 
@@ -73,10 +73,12 @@ pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
 
 fn list(args: &List) -> Result<(), Failure> {
     let mut cluster = args.remote.open()?;
-    let response = cluster.any().call(&ListGroupsRequest::default())?;
-    wire_error::check(response.error_code, "listing groups")?;
-    let mut rows: Vec<Vec<Value>> = response
-        .groups
+    let groups = cluster.on_each(|broker| {
+        let response = broker.call(&ListGroupsRequest::default())?;
+        wire_error::check(response.error_code, "listing groups")?;
+        Ok(response.groups)
+    })?;
+    let mut rows: Vec<Vec<Value>> = groups
         .iter()
         .map(|group| {
             vec![
@@ -87,6 +89,8 @@ fn list(args: &List) -> Result<(), Failure> {
         })
         .collect();
     rows.sort_by_key(|row| row.first().and_then(Value::as_str).map(str::to_owned));
+    // Two brokers may both list a group that is moving.
+    rows.dedup_by(|one, other| one.first() == other.first());
     output::listing(
         &Listing {
             columns: &["group", "state", "type"],
@@ -152,14 +156,22 @@ struct Described {
 }
 
 fn described(cluster: &mut Cluster, name: &str) -> Result<Described, Failure> {
+    cluster.on_coordinator(Coordinated::Group(name), |coordinator| {
+        described_classic(coordinator, name)
+    })
+}
+
+fn described_classic(coordinator: &mut Connection, name: &str) -> Result<Described, Failure> {
     let mut request = DescribeGroupsRequest::default();
     request.groups = vec![StrBytes::from(name)];
-    let mut response = cluster.any().call(&request)?;
+    let mut response = coordinator.call(&request)?;
     let group = response.groups.pop();
     let group = group.ok_or_else(|| Failure::new(Kind::Failed, "the broker answered no group"))?;
     // Since version 6 an unknown group is an error of its own; before it is "Dead".
-    if group.error_code == NOT_FOUND || group.group_state.as_str() == DEAD {
-        return described_by_broker(cluster, name);
+    if group.error_code == NOT_FOUND
+        || (group.error_code == 0 && group.group_state.as_str() == DEAD)
+    {
+        return described_by_broker(coordinator, name);
     }
     wire_error::check(group.error_code, &format!("describing group `{name}`"))?;
     let members = group.members.iter().map(|member| {
@@ -179,16 +191,16 @@ fn described(cluster: &mut Cluster, name: &str) -> Result<Described, Failure> {
 }
 
 /// A group whose partitions the broker assigns, or one that is not there.
-fn described_by_broker(cluster: &mut Cluster, name: &str) -> Result<Described, Failure> {
+fn described_by_broker(coordinator: &mut Connection, name: &str) -> Result<Described, Failure> {
     let mut request = ConsumerGroupDescribeRequest::default();
     request.group_ids = vec![StrBytes::from(name)];
-    let mut response = cluster.any().call(&request)?;
+    let mut response = coordinator.call(&request)?;
     let Some(group) = response
         .groups
         .pop()
         .filter(|group| group.error_code != NOT_FOUND)
     else {
-        return described_streams(cluster, name);
+        return described_streams(coordinator, name);
     };
     wire_error::check(group.error_code, &format!("describing group `{name}`"))?;
     let members = group.members.iter().map(|member| {
@@ -210,13 +222,12 @@ fn described_by_broker(cluster: &mut Cluster, name: &str) -> Result<Described, F
 }
 
 /// A streams group, or a group that is not there.
-fn described_streams(cluster: &mut Cluster, name: &str) -> Result<Described, Failure> {
+fn described_streams(coordinator: &mut Connection, name: &str) -> Result<Described, Failure> {
     let mut request = StreamsGroupDescribeRequest::default();
     request.group_ids = vec![StrBytes::from(name)];
-    let group = match cluster.any().version_of::<StreamsGroupDescribeRequest>() {
+    let group = match coordinator.version_of::<StreamsGroupDescribeRequest>() {
         // The codec's version 1 lacks a field that Apache Kafka 4.4 sends.
-        Ok(_) => cluster
-            .any()
+        Ok(_) => coordinator
             .call_at(&request, ApiVersion::new(0))?
             .groups
             .pop(),
@@ -292,19 +303,25 @@ fn reading<'a>(topics: impl Iterator<Item = (&'a str, &'a [i32])>) -> String {
 
 fn offsets(cluster: &mut Cluster, name: &str) -> Result<Listing, Failure> {
     let response = committed(cluster, name)?;
-    let found = committed_by_partition(&response, &topic_names(cluster)?)?;
+    let found = committed_by_partition(&response, &topic_names(cluster)?);
     let mut rows = Vec::new();
     for ((topic, partition), offset) in found {
         let metadata = cluster.topic(&topic, Creates::Nothing)?;
-        let end = offset_of(
-            leader_of(cluster, &metadata, partition)?,
-            &topic,
-            partition,
-            Bound::End,
-        )?;
-        let lag = (offset >= 0).then(|| end.saturating_sub(offset).max(0));
+        let is_offline = metadata
+            .partitions
+            .iter()
+            .any(|one| one.partition_index == partition && one.leader_id < 0);
+        let end = match is_offline {
+            true => None,
+            false => Some(cluster.on_leader(&metadata, partition, |leader| {
+                offset_of(leader, &topic, partition, Bound::End)
+            })?),
+        };
+        let lag = end
+            .filter(|_| offset >= 0)
+            .map(|end| end.saturating_sub(offset).max(0));
         let behind = match lag {
-            Some(1..) => seconds_behind(cluster, &metadata, (partition, offset))?,
+            Some(1..) => seconds_behind(cluster, &metadata, (partition, offset)),
             Some(_) => Some(0),
             None => None,
         };
@@ -336,7 +353,7 @@ fn seconds_behind(
     cluster: &mut Cluster,
     topic: &MetadataResponseTopic,
     (partition, offset): (i32, i64),
-) -> Result<Option<i64>, Failure> {
+) -> Option<i64> {
     let mut wanted = Wanted {
         partition,
         offset,
@@ -344,13 +361,13 @@ fn seconds_behind(
         bytes_max: 1,
         isolation: Isolation::ReadUncommitted,
     };
-    while let Ok(answer) = records::fetch(leader_of(cluster, topic, partition)?, topic, wanted) {
+    while let Ok(answer) = records::fetch(cluster, topic, wanted) {
         if let Some(first) = answer.records.first() {
             let age = clock::wall_ms().saturating_sub(first.timestamp).max(0) / 1_000;
-            return Ok((first.timestamp >= 0).then_some(age));
+            return (first.timestamp >= 0).then_some(age);
         }
         if answer.next_offset >= answer.end {
-            return Ok(Some(0));
+            return Some(0);
         }
         if answer.next_offset == wanted.offset {
             break;
@@ -358,7 +375,7 @@ fn seconds_behind(
         // The batch was a transaction marker.
         wanted.offset = answer.next_offset;
     }
-    Ok(None)
+    None
 }
 
 fn committed(cluster: &mut Cluster, name: &str) -> Result<OffsetFetchResponse, Failure> {
@@ -368,12 +385,18 @@ fn committed(cluster: &mut Cluster, name: &str) -> Result<OffsetFetchResponse, F
     group.topics = None;
     let mut request = OffsetFetchRequest::default();
     request.groups = vec![group];
-    cluster.any().call(&request)
+    cluster.on_coordinator(Coordinated::Group(name), |coordinator| {
+        let response = coordinator.call(&request)?;
+        for group in &response.groups {
+            wire_error::check(group.error_code, "reading committed offsets")?;
+        }
+        Ok(response)
+    })
 }
 
 /// Topic id to name, for answers that name topics by id (version 10).
 fn topic_names(cluster: &mut Cluster) -> Result<BTreeMap<[u8; 16], String>, Failure> {
-    let response = cluster.metadata(None, Creates::Nothing)?;
+    let response = cluster.persist(|cluster| cluster.metadata(None, Creates::Nothing))?;
     let named = response.topics.iter().filter_map(|topic| {
         Some((
             topic.topic_id.to_bytes(),
@@ -386,10 +409,9 @@ fn topic_names(cluster: &mut Cluster) -> Result<BTreeMap<[u8; 16], String>, Fail
 fn committed_by_partition(
     response: &OffsetFetchResponse,
     names: &BTreeMap<[u8; 16], String>,
-) -> Result<BTreeMap<(String, i32), i64>, Failure> {
+) -> BTreeMap<(String, i32), i64> {
     let mut found = BTreeMap::new();
     for group in &response.groups {
-        wire_error::check(group.error_code, "reading committed offsets")?;
         for topic in &group.topics {
             let name = match topic.name.as_str() {
                 "" => names.get(&topic.topic_id.to_bytes()).cloned(),
@@ -404,5 +426,5 @@ fn committed_by_partition(
             }
         }
     }
-    Ok(found)
+    found
 }

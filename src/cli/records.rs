@@ -11,7 +11,7 @@ use kafka_wire::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use kafka_wire::metadata_response::MetadataResponseTopic;
 use kafka_wire::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use kafka_wire_core::{StrBytes, Uuid};
-use model::batch::{BatchBuilder, Batches, Compression, Records};
+use model::batch::{BatchBuilder, BatchProducer, Batches, Compression, Records};
 use model::ids::ProducerId;
 use model::offset::Offset;
 
@@ -92,14 +92,24 @@ pub(crate) fn produce(
     target: Target<'_>,
     records: &[NewRecord],
 ) -> Result<Option<i64>, Failure> {
-    let request = produce_request(target, records)?;
-    let leader = leader_of(cluster, target.topic, target.partition)?;
-    if target.acks == 0 {
+    // With weaker acks a failover may lose a batch, and the next sequence number would then be refused.
+    let count = u32::try_from(records.len())
+        .ok()
+        .filter(|_| target.acks == -1);
+    let producer = count.and_then(|count| cluster.number_batch(target.partition, count));
+    let request = produce_request(target, producer, records)?;
+    cluster.on_leader(target.topic, target.partition, |leader| {
+        send_batch(leader, &request)
+    })
+}
+
+fn send_batch(leader: &mut Connection, request: &ProduceRequest) -> Result<Option<i64>, Failure> {
+    if request.acks == 0 {
         let version = leader.version_of::<ProduceRequest>()?;
-        leader.send(&request, version)?;
+        leader.send(request, version)?;
         return Ok(None);
     }
-    let response = leader.call(&request)?;
+    let response = leader.call(request)?;
     let answer = response
         .responses
         .first()
@@ -111,9 +121,16 @@ pub(crate) fn produce(
     Ok(Some(answer.base_offset))
 }
 
-fn produce_request(target: Target<'_>, records: &[NewRecord]) -> Result<ProduceRequest, Failure> {
+fn produce_request(
+    target: Target<'_>,
+    producer: Option<BatchProducer>,
+    records: &[NewRecord],
+) -> Result<ProduceRequest, Failure> {
     let first = records.first().map_or(-1, |record| record.timestamp);
     let mut builder = BatchBuilder::new(first).compression(target.compression);
+    if let Some(producer) = producer {
+        builder = builder.producer(producer);
+    }
     for record in records {
         let headers: Vec<(&[u8], Option<&[u8]>)> = record
             .headers
@@ -145,34 +162,6 @@ fn produce_request(target: Target<'_>, records: &[NewRecord]) -> Result<ProduceR
     Ok(request)
 }
 
-/// The connection to a partition's leader.
-///
-/// # Errors
-/// The partition does not exist or has no leader.
-pub(crate) fn leader_of<'c>(
-    cluster: &'c mut Cluster,
-    topic: &MetadataResponseTopic,
-    partition: i32,
-) -> Result<&'c mut Connection, Failure> {
-    let found = topic
-        .partitions
-        .iter()
-        .find(|candidate| candidate.partition_index == partition);
-    let found = found.ok_or_else(|| {
-        let name = topic.name.as_ref().map_or("", StrBytes::as_str);
-        let count = topic.partitions.len();
-        Failure::new(
-            Kind::NotFound,
-            format!("topic `{name}` has no partition {partition}"),
-        )
-        .fix(format!(
-            "it has partitions 0 to {}",
-            count.saturating_sub(1)
-        ))
-    })?;
-    cluster.broker(found.leader_id)
-}
-
 /// The parameters of a fetch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wanted {
@@ -196,6 +185,8 @@ pub(crate) struct Answer {
     pub(crate) next_offset: i64,
     /// End of what may be read now.
     pub(crate) end: i64,
+    /// End of the replicated records.
+    pub(crate) high_watermark: i64,
 }
 
 /// Reads some records of one partition.
@@ -203,6 +194,16 @@ pub(crate) struct Answer {
 /// # Errors
 /// The broker refused, or sent bytes that are no record batches.
 pub(crate) fn fetch(
+    cluster: &mut Cluster,
+    topic: &MetadataResponseTopic,
+    wanted: Wanted,
+) -> Result<Answer, Failure> {
+    cluster.on_leader(topic, wanted.partition, |leader| {
+        fetch_from(leader, topic, wanted)
+    })
+}
+
+fn fetch_from(
     leader: &mut Connection,
     topic: &MetadataResponseTopic,
     wanted: Wanted,
@@ -223,6 +224,7 @@ pub(crate) fn fetch(
     let mut found = Answer {
         records: Vec::new(),
         next_offset: wanted.offset,
+        high_watermark: answer.high_watermark,
         end: match wanted.isolation {
             Isolation::ReadUncommitted => answer.high_watermark,
             Isolation::ReadCommitted => answer.last_stable_offset,

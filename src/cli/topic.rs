@@ -224,8 +224,8 @@ fn name_of(topic: &MetadataResponseTopic) -> &str {
 fn describe(args: &Describe) -> Result<(), Failure> {
     let mut cluster = args.remote.open()?;
     let topic = cluster.topic(&args.name, Creates::Nothing)?;
+    let configs = cluster.persist(|cluster| configs(cluster, &args.name))?;
     let partitions = partitions(&mut cluster, &args.name, &topic)?;
-    let configs = configs(&mut cluster, &args.name)?;
     match args.remote.output {
         format @ (Format::Json | Format::Yaml) => output::document(
             &json!({
@@ -259,9 +259,15 @@ fn partitions(
 ) -> Result<Listing, Failure> {
     let mut rows = Vec::new();
     for partition in &topic.partitions {
-        let leader = cluster.broker(partition.leader_id)?;
-        let start = offset_of(leader, name, partition.partition_index, Bound::Start)?;
-        let end = offset_of(leader, name, partition.partition_index, Bound::End)?;
+        let index = partition.partition_index;
+        // A partition without a leader is shown too, without offsets.
+        let mut ask = |bound| match partition.leader_id {
+            ..0 => Ok(None),
+            _ => cluster.on_leader(topic, index, |leader| {
+                offset_of(leader, name, index, bound).map(Some)
+            }),
+        };
+        let (start, end) = (ask(Bound::Start)?, ask(Bound::End)?);
         rows.push(vec![
             json!(partition.partition_index),
             json!(partition.leader_id),

@@ -8,28 +8,31 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use broker::metadata::names::TRANSACTIONS_TOPIC;
 use clap::{Args, Subcommand};
 use kafka_wire::describe_producers_request::{DescribeProducersRequest, TopicRequest};
 use kafka_wire::describe_transactions_request::DescribeTransactionsRequest;
 use kafka_wire::describe_transactions_response::TransactionState;
 use kafka_wire::init_producer_id_request::InitProducerIdRequest;
 use kafka_wire::list_transactions_request::ListTransactionsRequest;
+use kafka_wire::metadata_response::MetadataResponse;
 use kafka_wire::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use kafka_wire_core::StrBytes;
 use serde_json::{Value, json};
 
-use super::client::{Cluster, Creates};
+use super::client::{Cluster, Coordinated, Creates};
 use super::failure::{Failure, Kind};
 use super::output::{self, Format, Listing};
-use super::records::leader_of;
 use super::{Remote, clock, wire_error};
 
 /// Transactional ids that one request describes.
 const DESCRIBED_MAX: usize = 1_000;
 /// The error while the previous transaction's markers are still being written.
 const CONCURRENT: i16 = 51;
+const NOT_LEADER: i16 = 6;
+const ID_NOT_FOUND: i16 = 105;
 /// The state of a committed transaction whose markers are still pending.
 const COMMITTED: &str = "PrepareCommit";
 /// The timeout and polling interval for waiting on partitions.
@@ -213,14 +216,15 @@ fn abort_known(args: &Abort, id: &str) -> Result<(), Failure> {
     request.producer_id = -1;
     request.producer_epoch = -1;
     let begun = clock::now();
-    loop {
-        let code = cluster.any().call(&request)?.error_code;
-        if code != CONCURRENT || begun.elapsed() > PATIENCE {
-            wire_error::check(code, &format!("aborting `{id}`"))?;
-            break;
+    cluster.on_coordinator(Coordinated::Transaction(id), |coordinator| {
+        loop {
+            let code = coordinator.call(&request)?.error_code;
+            if code != CONCURRENT || begun.elapsed() > PATIENCE {
+                return wire_error::check(code, &format!("aborting `{id}`"));
+            }
+            clock::pause(AGAIN_AFTER);
         }
-        clock::pause(AGAIN_AFTER);
-    }
+    })?;
     output::report(&format!("{id} aborted"));
     Ok(())
 }
@@ -250,15 +254,17 @@ fn abort_hanging(args: &Abort, name: &str) -> Result<(), Failure> {
         let mut request = WriteTxnMarkersRequest::default();
         request.markers = vec![marker];
         let metadata = cluster.topic(&open.topic, Creates::Nothing)?;
-        let leader = leader_of(&mut cluster, &metadata, open.partition)?;
-        let response = leader.call(&request)?;
-        let topics = response.markers.iter().flat_map(|marker| &marker.topics);
-        for result in topics.flat_map(|topic| &topic.partitions) {
-            wire_error::check(
-                result.error_code,
-                &format!("aborting the hanging transactions in `{name}`"),
-            )?;
-        }
+        cluster.on_leader(&metadata, open.partition, |leader| {
+            let response = leader.call(&request)?;
+            let topics = response.markers.iter().flat_map(|marker| &marker.topics);
+            for result in topics.flat_map(|topic| &topic.partitions) {
+                wire_error::check(
+                    result.error_code,
+                    &format!("aborting the hanging transactions in `{name}`"),
+                )?;
+            }
+            Ok(())
+        })?;
         output::report(&format!(
             "{name}: transaction of producer {} aborted",
             open.producer
@@ -269,9 +275,8 @@ fn abort_hanging(args: &Abort, name: &str) -> Result<(), Failure> {
 
 /// Every transactional id, described, in order. Each broker knows those that it coordinates.
 fn known(cluster: &mut Cluster) -> Result<Vec<TransactionState>, Failure> {
-    let mut known = Vec::new();
-    for broker in cluster.metadata(Some(&[]), Creates::Nothing)?.brokers {
-        let broker = cluster.broker(broker.node_id)?;
+    let mut known = cluster.on_each(|broker| {
+        let mut known = Vec::new();
         let mut request = ListTransactionsRequest::default();
         request.duration_filter = -1;
         let response = broker.call(&request)?;
@@ -282,11 +287,16 @@ fn known(cluster: &mut Cluster) -> Result<Vec<TransactionState>, Failure> {
             let mut request = DescribeTransactionsRequest::default();
             request.transactional_ids = ids.to_vec();
             let response = broker.call(&request)?;
-            // Skip an id that expired meanwhile.
-            let found = response.transaction_states.into_iter();
-            known.extend(found.filter(|state| state.error_code == 0));
+            for state in response.transaction_states {
+                // Skip an id that expired meanwhile.
+                if state.error_code != ID_NOT_FOUND {
+                    wire_error::check(state.error_code, "describing transactions")?;
+                    known.push(state);
+                }
+            }
         }
-    }
+        Ok(known)
+    })?;
     known.sort_by(|left, right| left.transactional_id.cmp(&right.transactional_id));
     Ok(known)
 }
@@ -294,25 +304,54 @@ fn known(cluster: &mut Cluster) -> Result<Vec<TransactionState>, Failure> {
 fn described(cluster: &mut Cluster, id: &str) -> Result<TransactionState, Failure> {
     let mut request = DescribeTransactionsRequest::default();
     request.transactional_ids = vec![StrBytes::from(id)];
-    let response = cluster.any().call(&request)?;
-    let state = response.transaction_states.into_iter().next();
-    let state = state.ok_or_else(|| Failure::new(Kind::Failed, "the broker answered nothing"))?;
-    wire_error::check(state.error_code, &format!("describing transaction `{id}`"))?;
-    Ok(state)
+    cluster.on_coordinator(Coordinated::Transaction(id), |coordinator| {
+        let response = coordinator.call(&request)?;
+        let state = response.transaction_states.into_iter().next();
+        let state =
+            state.ok_or_else(|| Failure::new(Kind::Failed, "the broker answered nothing"))?;
+        wire_error::check(state.error_code, &format!("describing transaction `{id}`"))?;
+        Ok(state)
+    })
 }
 
 /// Every transactional id, and the hanging transactions: open in a partition but unknown to any
 /// coordinator. Partitions are queried before and after, to exclude transactions that began or
 /// ended meanwhile.
 fn find_transactions(cluster: &mut Cluster) -> Result<(Vec<TransactionState>, Vec<Open>), Failure> {
-    let before = opened(cluster)?;
-    let known = known(cluster)?;
-    let mut hanging = unknown(before, &known);
-    if !hanging.is_empty() {
-        let after = opened(cluster)?;
-        hanging.retain(|open| after.contains(open));
-    }
-    Ok((known, hanging))
+    cluster.discover()?;
+    cluster.persist(|cluster| {
+        let first = cluster.metadata(None, Creates::Nothing)?;
+        let before = opened(cluster, &first)?;
+        let known = known(cluster)?;
+        let mut hanging = unknown(before, &known);
+        if !hanging.is_empty() {
+            let second = cluster.metadata(None, Creates::Nothing)?;
+            // The transactions of an absent or moving coordinator only seem to hang. Aborting one could split a commit.
+            if coordinator_epochs(&first).is_none_or(|epochs| Some(epochs) != coordinator_epochs(&second)) {
+                let what = "a transaction coordinator is unavailable, so hanging transactions cannot be identified";
+                return Err(Failure::new(Kind::Unavailable, what).fix("rapidmq cluster status"));
+            }
+            let after = opened(cluster, &second)?;
+            hanging.retain(|open| after.contains(open));
+        }
+        Ok((known, hanging))
+    })
+}
+
+/// The leader epoch of each coordinator's partition; `None` if one is not led by a live broker.
+fn coordinator_epochs(metadata: &MetadataResponse) -> Option<BTreeMap<i32, i32>> {
+    let topics = metadata
+        .topics
+        .iter()
+        .filter(|topic| topic.name.as_deref() == Some(TRANSACTIONS_TOPIC));
+    let epochs = topics.flat_map(|topic| &topic.partitions).map(|partition| {
+        let is_led = metadata
+            .brokers
+            .iter()
+            .any(|broker| broker.node_id == partition.leader_id);
+        is_led.then_some((partition.partition_index, partition.leader_epoch))
+    });
+    epochs.collect()
 }
 
 /// Transactions that are open in a partition but unknown to the coordinators.
@@ -334,8 +373,7 @@ fn unknown(mut open: Vec<Open>, known: &[TransactionState]) -> Vec<Open> {
 }
 
 /// Every open transaction, as the partitions know it.
-fn opened(cluster: &mut Cluster) -> Result<Vec<Open>, Failure> {
-    let metadata = cluster.metadata(None, Creates::Nothing)?;
+fn opened(cluster: &mut Cluster, metadata: &MetadataResponse) -> Result<Vec<Open>, Failure> {
     let mut by_leader = BTreeMap::<i32, Vec<TopicRequest>>::new();
     for topic in &metadata.topics {
         for partition in &topic.partitions {
@@ -355,6 +393,9 @@ fn opened(cluster: &mut Cluster) -> Result<Vec<Open>, Failure> {
         let response = cluster.broker(leader)?.call(&request)?;
         for topic in response.topics {
             for partition in topic.partitions {
+                if partition.error_code == NOT_LEADER {
+                    wire_error::check(NOT_LEADER, "listing open transactions")?;
+                }
                 let writers = partition.active_producers.into_iter();
                 let writers = writers.filter(|writer| writer.current_txn_start_offset >= 0);
                 open.extend(writers.map(|writer| Open {

@@ -39,6 +39,8 @@ type Row = (i16, &'static str, Kind, &'static str);
 
 const ASK_WHY: &str = "an admin sees the reason with `rapidmq audit query --result denied`, and gives rights with `rapidmq role grant`";
 
+const ASK_STATUS: &str = "`rapidmq cluster status` shows which brokers are missing";
+
 const ROWS: &[Row] = &[
     (
         1,
@@ -101,6 +103,17 @@ const ROWS: &[Row] = &[
         Kind::Usage,
         "1 to 249 of a-z A-Z 0-9 . _ -",
     ),
+    (19, "NOT_ENOUGH_REPLICAS", Kind::Unavailable, ASK_STATUS),
+    (
+        20,
+        "NOT_ENOUGH_REPLICAS_AFTER_APPEND",
+        Kind::Unavailable,
+        ASK_STATUS,
+    ),
+    (41, "NOT_CONTROLLER", Kind::Unavailable, ASK_STATUS),
+    (74, "FENCED_LEADER_EPOCH", Kind::Unavailable, ASK_STATUS),
+    (75, "UNKNOWN_LEADER_EPOCH", Kind::Unavailable, ASK_STATUS),
+    (78, "OFFSET_NOT_AVAILABLE", Kind::Unavailable, ASK_STATUS),
     (25, "UNKNOWN_MEMBER_ID", Kind::Failed, ""),
     (29, "TOPIC_AUTHORIZATION_FAILED", Kind::Denied, ASK_WHY),
     (30, "GROUP_AUTHORIZATION_FAILED", Kind::Denied, ASK_WHY),
@@ -141,7 +154,7 @@ const ROWS: &[Row] = &[
         38,
         "INVALID_REPLICATION_FACTOR",
         Kind::Usage,
-        "use --replicas 1 on a single broker",
+        "use --replicas 1 on a single broker, and at most the number of live brokers in a cluster",
     ),
     (39, "INVALID_REPLICA_ASSIGNMENT", Kind::Usage, ""),
     (40, "INVALID_CONFIG", Kind::Usage, ""),

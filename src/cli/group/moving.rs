@@ -13,13 +13,12 @@ use kafka_wire::offset_commit_request::{
 use kafka_wire_core::StrBytes;
 use serde_json::json;
 
-use super::{committed, committed_by_partition, described, topic_names};
+use super::{NOT_FOUND, committed, committed_by_partition, described, topic_names};
 use crate::cli::Remote;
-use crate::cli::client::{Cluster, Creates};
+use crate::cli::client::{Cluster, Coordinated, Creates};
 use crate::cli::failure::{Failure, Kind};
 use crate::cli::offsets::{Position, position, resolve};
 use crate::cli::output::{self, Listing};
-use crate::cli::records::leader_of;
 use crate::cli::wire_error;
 
 #[derive(Debug, Args)]
@@ -120,7 +119,7 @@ fn targets(
     position: Position,
 ) -> Result<Vec<Target>, Failure> {
     let response = committed(cluster, &args.group)?;
-    let present = committed_by_partition(&response, &topic_names(cluster)?)?;
+    let present = committed_by_partition(&response, &topic_names(cluster)?);
     let mut places: Vec<(String, i32)> = Vec::new();
     for name in &args.topics {
         let topic = cluster.topic(name, Creates::Nothing)?;
@@ -139,10 +138,13 @@ fn targets(
     let mut targets = Vec::new();
     for (topic, partition) in places {
         let metadata = cluster.topic(&topic, Creates::Nothing)?;
-        let leader = leader_of(cluster, &metadata, partition)?;
-        let start = resolve(Position::Start, leader, &topic, partition)?;
-        let end = resolve(Position::End, leader, &topic, partition)?;
-        let wanted = resolve(position, leader, &topic, partition)?;
+        let mut locate = |position| {
+            cluster.on_leader(&metadata, partition, |leader| {
+                resolve(position, leader, &topic, partition)
+            })
+        };
+        let (start, end) = (locate(Position::Start)?, locate(Position::End)?);
+        let wanted = locate(position)?;
         let before = present.get(&(topic.clone(), partition)).copied();
         targets.push(Target {
             topic,
@@ -181,12 +183,14 @@ fn commit(cluster: &mut Cluster, group: &str, targets: &[Target]) -> Result<(), 
     request.generation_id_or_member_epoch = -1;
     request.retention_time_ms = -1;
     request.topics = topics;
-    let response = cluster.any().call(&request)?;
-    let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-    for partition in partitions {
-        wire_error::check(partition.error_code, &format!("moving group `{group}`"))?;
-    }
-    Ok(())
+    cluster.on_coordinator(Coordinated::Group(group), |coordinator| {
+        let response = coordinator.call(&request)?;
+        let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        for partition in partitions {
+            wire_error::check(partition.error_code, &format!("moving group `{group}`"))?;
+        }
+        Ok(())
+    })
 }
 
 pub(super) fn delete(args: &Delete) -> Result<(), Failure> {
@@ -197,13 +201,23 @@ pub(super) fn delete(args: &Delete) -> Result<(), Failure> {
     let mut cluster = args.remote.open()?;
     let mut request = DeleteGroupsRequest::default();
     request.groups_names = vec![StrBytes::from(args.group.as_str())];
-    let response = cluster.any().call(&request)?;
-    for result in &response.results {
-        wire_error::check(
-            result.error_code,
-            &format!("deleting group `{}`", args.group),
-        )?;
-    }
+    let mut is_outcome_unknown = false;
+    cluster.on_coordinator(Coordinated::Group(&args.group), |coordinator| {
+        let response = coordinator
+            .call(&request)
+            .inspect_err(|_| is_outcome_unknown = true)?;
+        for result in &response.results {
+            // An attempt whose answer was lost may have deleted the group.
+            if is_outcome_unknown && result.error_code == NOT_FOUND {
+                continue;
+            }
+            wire_error::check(
+                result.error_code,
+                &format!("deleting group `{}`", args.group),
+            )?;
+        }
+        Ok(())
+    })?;
     output::report(&format!("{} deleted", args.group));
     Ok(())
 }

@@ -55,7 +55,10 @@ pub(super) fn run() -> Result<(), Failure> {
             }),
             (request, Some(source)) => source.answer(&request, &mut batches).map_err(|failure| {
                 // An answer may still be on its way.
-                source.cluster = None;
+                if let Some(cluster) = source.cluster.take() {
+                    // The broker that was named as the source may be the one that failed.
+                    source.bootstrap = cluster.addresses();
+                }
                 reason(&failure)
             }),
             (_, None) => Err("no source is open".to_owned()),
