@@ -69,6 +69,20 @@ struct Stored {
     moved_groups: BTreeSet<String>,
     /// Where the logs ended at the promotion.
     switch: Option<Ends>,
+    /// The brokers of the source in the last survey. A restart forgets them.
+    #[serde(skip)]
+    brokers: Vec<String>,
+}
+
+impl Stored {
+    /// The definition for a new reader, which falls back on the other brokers if the named ones are down.
+    fn reader_definition(&self) -> Definition {
+        let mut definition = self.definition.clone();
+        if self.brokers.len() > 1 {
+            definition.from = format!("{},{}", definition.from, self.brokers.join(","));
+        }
+        definition
+    }
 }
 
 struct Mirror {

@@ -82,6 +82,8 @@ pub enum Request {
 pub struct Source {
     /// Cluster id.
     pub cluster: String,
+    /// The advertised addresses of its live brokers.
+    pub brokers: Vec<String>,
     /// By name.
     pub topics: BTreeMap<String, Topic>,
 }

@@ -67,6 +67,7 @@ pub(crate) async fn create(ask: Ask) -> Result<Answer, Problem> {
             .await
             .map_err(silent)??;
         let stored = Stored {
+            brokers: source.brokers,
             definition,
             cluster: source.cluster,
             acls: BTreeSet::new(),

@@ -109,7 +109,7 @@ async fn watch(
 ) -> Result<Infallible, Problem> {
     local::release(desk, &mirror.name).await?;
     let stored = mirror.stored();
-    let mut reader = Reader::open(desk, &stored.definition, stop).await?;
+    let mut reader = Reader::open(desk, &stored.reader_definition(), stop).await?;
     loop {
         let source = reader.topics(&stored.cluster).await?;
         let mut progress = Progress::default();
@@ -145,7 +145,7 @@ async fn run(
         desk,
         mirror,
         cores: desk.cores_as_broker()?,
-        reader: Reader::open(desk, &stored.definition, stop).await?,
+        reader: Reader::open(desk, &stored.reader_definition(), stop).await?,
         stored,
         partitions: Partitions::new(),
         configured: BTreeMap::new(),
@@ -192,6 +192,11 @@ impl Task<'_> {
     async fn survey(&mut self, depth: Depth) -> Result<Duration, Problem> {
         let began = clock::now();
         let source = self.reader.topics(&self.stored.cluster).await?;
+        self.mirror
+            .stored
+            .borrow_mut()
+            .brokers
+            .clone_from(&source.brokers);
         let mut took = began.elapsed();
         self.progress
             .problems

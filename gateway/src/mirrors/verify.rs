@@ -79,11 +79,11 @@ fn update<T>(mirror: &Mirror, change: impl FnOnce(&mut Report) -> T) {
 
 async fn all(desk: &Desk, mirror: &Mirror, stop: Stop) -> Result<(), Problem> {
     let (stored, cores) = (mirror.stored(), desk.cores_as_broker()?);
-    let ends = match stored.switch {
+    let ends = match stored.switch.clone() {
         Some(ends) => ends,
         None => local::ends(desk, &mirror.name).await?,
     };
-    let mut reader = Reader::open(desk, &stored.definition, stop).await?;
+    let mut reader = Reader::open(desk, &stored.reader_definition(), stop).await?;
     let (mut source, mut read_at) = (reader.topics(&stored.cluster).await?, clock::now());
     let differ = |subject: &str, why: &str| {
         update(mirror, |report| {

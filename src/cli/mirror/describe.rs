@@ -19,8 +19,8 @@ use kafka_wire::list_offsets_request::{
 use kafka_wire::offset_fetch_request::OffsetFetchRequest;
 use kafka_wire_core::ApiVersion;
 
-use super::reader::{Source, reason};
-use crate::cli::client::Creates;
+use super::reader::{Source, is_address, reason};
+use crate::cli::client::{Creates, endpoint};
 use crate::cli::failure::Failure;
 use crate::cli::wire_error::check;
 
@@ -98,7 +98,9 @@ impl Source {
                 },
             )
         });
+        let brokers = metadata.brokers.iter().map(endpoint);
         Ok(protocol::Source {
+            brokers: brokers.filter(|one| is_address(one)).collect(),
             cluster: metadata
                 .cluster_id
                 .as_deref()

@@ -55,10 +55,7 @@ pub(super) fn run() -> Result<(), Failure> {
             }),
             (request, Some(source)) => source.answer(&request, &mut batches).map_err(|failure| {
                 // An answer may still be on its way.
-                if let Some(cluster) = source.cluster.take() {
-                    // The broker that was named as the source may be the one that failed.
-                    source.bootstrap = cluster.addresses();
-                }
+                source.cluster = None;
                 reason(&failure)
             }),
             (_, None) => Err("no source is open".to_owned()),
@@ -75,11 +72,6 @@ pub(super) fn run() -> Result<(), Failure> {
 
 impl Source {
     fn new(definition: Definition) -> Result<Self, String> {
-        let is_address = |text: &str| {
-            text.rsplit_once(':').is_some_and(|(host, port)| {
-                !host.contains(['@', '/']) && port.parse::<u16>().is_ok()
-            })
-        };
         let bootstrap = definition
             .from
             .strip_prefix("kafka://")
@@ -152,6 +144,11 @@ impl Source {
         };
         Ok(self.cluster.insert(cluster))
     }
+}
+
+pub(super) fn is_address(text: &str) -> bool {
+    text.rsplit_once(':')
+        .is_some_and(|(host, port)| !host.contains(['@', '/', ',']) && port.parse::<u16>().is_ok())
 }
 
 /// What failed and why, in one line. The remedies of the command line name flags that a mirror does not have.
