@@ -27,7 +27,7 @@ mod start;
 mod waker;
 mod watchdog;
 
-pub use clock::read_wall;
+pub use clock::{read_now, read_wall};
 pub use disk::fs::open_for_check;
 pub use guest::Guest;
 pub use machine::{Limit, MachineError, claim_open_files};
