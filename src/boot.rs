@@ -13,11 +13,13 @@ use std::time::Duration;
 
 use ::gateway::{Gateway, health};
 use api::login::Mechanism;
+use api::metadata::{BrokerEndpoint, ListenerEndpoint};
 use broker::metadata::Image;
 use broker::{BrokerConfig, Shard, ShardConfig};
+use cluster::joining::Token;
 use control::{ControlConfig, ControlError, ControlHandle};
 use kafka::KafkaConfig;
-use model::ids::ShardId;
+use model::ids::{BrokerId, ShardId};
 use model::meter::table::CoreMeters;
 use shards::disk::ballast::{self, Ballast};
 use shards::disk::{DirectoryLock, LockError};
@@ -38,7 +40,9 @@ mod first_user;
 mod gateway;
 mod identity;
 pub(crate) mod listeners;
+mod membership;
 mod notify;
+pub(crate) mod peers;
 pub(crate) mod provider;
 mod ready;
 pub(crate) mod recovery;
@@ -52,23 +56,35 @@ use crate::secrets;
 pub(crate) use advertise::{Advertised, Advertiser, outer_address};
 use certificates::Files;
 use certificates::reload::{Reloader, Reloads};
-use directory::Directory;
+use directory::{Directory, Identity};
+pub(crate) use fatal::EXPELLED;
 use fatal::end_process;
 use listeners::{Bound, Listener};
+use membership::Member;
 use notify::Supervisor;
+use peers::PeerConfig;
 pub(crate) use ready::ReadyError;
 use ready::ReadyFile;
 pub(crate) use share::memory;
 use signals::StopSignals;
 
-/// How long the data cores may take for an orderly stop; the whole stays below ten seconds.
+/// How long the hand-over and the data cores may take for an orderly stop; the whole stays below ten seconds.
 const STOP_MAX: Duration = Duration::from_secs(8);
+
+/// The part of it in which leaderships move to other brokers.
+const HAND_OVER_MAX: Duration = Duration::from_secs(3);
 
 /// The settings of `serve`, validated by the caller.
 #[derive(Clone, Debug)]
 pub(crate) struct ServeConfig {
     /// Directory that holds all data.
     pub(crate) data_dir: PathBuf,
+    /// The broker id, if the operator chose one. Otherwise it comes from the directory or from the cluster.
+    pub(crate) broker_id: Option<BrokerId>,
+    /// The invitation to join with, if the directory is new.
+    pub(crate) join: Option<Token>,
+    /// The listener for other brokers.
+    pub(crate) peer: PeerConfig,
     /// The Kafka listeners; at least one. The metadata holds the address of the first.
     pub(crate) listeners: Vec<Listener>,
     /// How to find the address of a listener for which none is configured.
@@ -105,7 +121,7 @@ pub(crate) struct ServeConfig {
     pub(crate) busy_poll: Duration,
     /// The I/O driver; the fastest one that the system allows if `None`.
     pub(crate) driver: Option<Driver>,
-    /// Settings of the core; the cluster id is filled in from the data directory.
+    /// Settings of the core; the ids of cluster and broker are filled in from the data directory.
     pub(crate) broker: BrokerConfig,
     /// Bounds of a Kafka connection.
     pub(crate) kafka: KafkaConfig,
@@ -127,6 +143,9 @@ impl Default for ServeConfig {
     fn default() -> Self {
         Self {
             data_dir: PathBuf::from("rapidmq-data"),
+            broker_id: None,
+            join: None,
+            peer: PeerConfig::default(),
             listeners: Vec::new(),
             tls_files: Default::default(),
             reloads: Reloads::default(),
@@ -181,6 +200,9 @@ pub(crate) enum BootError {
     /// The gateway's port is in use.
     #[error("HTTP: {0}")]
     Http(#[source] ListenError),
+    /// The port for other brokers cannot be had.
+    #[error("peer listener: {0}")]
+    Peer(#[source] ListenError),
     /// The control core did not start.
     #[error(transparent)]
     Control(#[from] ControlError),
@@ -215,6 +237,9 @@ pub(crate) struct Serving {
     pub(crate) kafka: SocketAddr,
     /// Where it answers HTTP, if it does.
     pub(crate) http: Option<SocketAddr>,
+    /// Where it listens for other brokers, if it did at its start.
+    pub(crate) peer: Option<SocketAddr>,
+    identity: Identity,
     /// The advertised address.
     pub(crate) advertised: Advertised,
     /// Every Kafka listener, the one above first.
@@ -228,6 +253,16 @@ pub(crate) struct Serving {
 /// # Errors
 /// It could not be started, or the stop was not orderly.
 pub(crate) fn serve(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Result<(), BootError> {
+    match run(config, greet) {
+        Err(BootError::Control(ControlError::Interrupted)) => {
+            tracing::info!("stopped before it served");
+            Ok(())
+        }
+        outcome => outcome,
+    }
+}
+
+fn run(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Result<(), BootError> {
     let signals = StopSignals::catch(config.reloads.clone()).map_err(system("signal handlers"))?;
     let lock = DirectoryLock::acquire(&config.data_dir)?;
     let ready = config.ready_file.as_deref().map(ReadyFile::prepare);
@@ -236,12 +271,23 @@ pub(crate) fn serve(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Resul
         provider.start().map_err(system("thread for oauth.keys"))?;
     }
     let gateway = gateway::start(config)?;
-    let directory = Directory::open_or_format(config)?;
-    let (running, serving) = start(config, &directory, gateway.as_ref())?;
+    let (directory, member) = membership::open(config, signals.asked())?;
+    let (mut running, serving) = start(config, (&directory, member), gateway.as_ref(), &signals)?;
+    if serving.peer.is_some() {
+        if let Some(gateway) = &gateway {
+            gateway.state().begin("waits for the metadata quorum", 0);
+        }
+        tracing::info!("waiting for the metadata quorum to register this broker");
+    }
+    if let Err(error) = running.control.await_serving(signals.asked()) {
+        running.abandon(lock)?;
+        return Err(error.into());
+    }
+    announce(config, &serving, &mut running.cores, gateway.as_ref())?;
     first_user::finish_reset(config, running.cores.auditor()).map_err(system("reset-admin"))?;
-    let published = ready.as_mut().map_or(Ok(()), |ready| {
-        ready.publish(serving.kafka, serving.http, &serving.listeners)
-    });
+    let published = ready
+        .as_mut()
+        .map_or(Ok(()), |ready| ready.publish(&ready::describe(&serving)));
     let supervisor = Supervisor::from_environment();
     if published.is_ok() {
         supervisor.ready();
@@ -286,13 +332,33 @@ fn attend(
 struct Broker {
     control: ControlHandle,
     cores: Running,
+    /// Whether the last stop was orderly.
+    was_clean: bool,
 }
 
 impl Broker {
-    /// Data cores first: they may still propose and apply while they flush.
+    /// Ends a broker that never served.
+    fn abandon(self, lock: DirectoryLock) -> Result<(), BootError> {
+        if self.was_clean {
+            return self.stop_cores(STOP_MAX);
+        }
+        // The cluster has not heard of the last crash yet. A clean marker would hide it from the next registration, and
+        // replicas that lost records from memory would count as complete. So the cores and the lock end with the process.
+        std::mem::forget((self.cores, lock));
+        Ok(())
+    }
+
+    /// Other brokers take over while this one still replicates.
     fn stop(self) -> Result<(), BootError> {
+        let began = shards::read_now().instant;
+        self.control.hand_over(HAND_OVER_MAX);
+        self.stop_cores(STOP_MAX.saturating_sub(shards::read_now().instant.since(began)))
+    }
+
+    /// Data cores first: they may still propose and apply while they flush.
+    fn stop_cores(self, timeout: Duration) -> Result<(), BootError> {
         self.cores.begin_stop();
-        let is_orderly = self.cores.join(STOP_MAX);
+        let is_orderly = self.cores.join(timeout);
         self.control.shutdown();
         if is_orderly {
             Ok(())
@@ -306,6 +372,7 @@ impl Broker {
 fn broker_config(config: &ServeConfig, directory: &Directory) -> Result<BrokerConfig, BootError> {
     let mut broker = config.broker.clone();
     broker.cluster_id = directory.cluster_id();
+    broker.broker = directory.identity().broker;
     if broker.access.is_enforced {
         let key = audit_key::open(&audit_key::path(config));
         broker.audit.key = Some(Arc::new(key.map_err(system("key of the audit log"))?));
@@ -324,8 +391,9 @@ fn kafka_config(config: &ServeConfig, broker: &BrokerConfig) -> KafkaConfig {
 
 fn start(
     config: &ServeConfig,
-    directory: &Directory,
+    (directory, member): (&Directory, Member),
     gateway: Option<&Gateway>,
+    signals: &StopSignals,
 ) -> Result<(Broker, Serving), BootError> {
     let state = gateway.map_or_else(Arc::default, |gateway| Arc::clone(gateway.state()));
     let shards = directory.shards();
@@ -333,34 +401,39 @@ fn start(
     let driver = rings.driver();
     let missing_key = Some(audit_key::path(config)).filter(|path| !path.exists());
     let broker = Arc::new(broker_config(config, directory)?);
-    state.begin("recovers the cores", shards);
-    let recovered = recovery::recover_all(&config.data_dir, shards, &|| state.finish_part())?;
-    directory.expect_metadata(&recovered)?;
-    recovery::remove_orphans(&config.data_dir, &recovered);
-    keep_ballast(config);
+    let recovered = recover(config, directory, &state)?;
     state.begin("waits for the port of Kafka clients", 0);
     let (listeners, all) = listeners::bind(config, &kafka_config(config, &broker), shards)?;
-    let (bound, advertised) = (all[0].listener.address, all[0].advertised.clone());
+    let (identity, peer) = (
+        directory.identity(),
+        member.as_ref().map(|(_, port)| port.bound),
+    );
+    let was_clean = recovered.iter().all(|core| core.is_clean);
     state.begin("reads the metadata", 0);
-    let (control, image, _) = control::start(ControlConfig {
+    let settings = ControlConfig {
         data_dir: config.data_dir.clone(),
         broker: Arc::clone(&broker),
-        host: advertised.host.clone(),
-        port: advertised.port,
-        rack: config.rack.clone(),
+        endpoint: endpoint(config, identity.broker, &all),
+        cluster: identity.cluster,
+        disk: identity.disk,
+        member,
+        bind: binder(config.clone()),
+        protection: peers::protection(config),
+        clock: shards::read_now,
         shards,
         has_io_uring: driver == Driver::IoUring,
-        is_clean: recovered.iter().all(|core| core.is_clean),
+        is_clean: was_clean,
         seed: identity::random_seed().map_err(system("random seed"))?,
         snapshot_entries: raft_host::limits::SNAPSHOT_ENTRIES,
         stall_fence: config.stall_fence,
         first_user: config.login.then(|| first_user::maker(config)),
         on_image: on_image(config, Arc::clone(&state)),
         on_fatal: Arc::new(end_process),
-    })?;
-    warn_of_lost_security(config, &image, missing_key);
+    };
+    let (control, image) = control::start(settings, signals.asked())?;
+    warn_of_lost_security(&broker, &image, missing_key);
     state.begin("starts the cores", 0);
-    let mut cores = shards::start(StartConfig {
+    let cores = shards::start(StartConfig {
         cores: cores(config, &broker, &control, &image, recovered)?,
         rings,
         listeners,
@@ -372,37 +445,96 @@ fn start(
         on_fatal: Arc::new(end_process),
     })?;
     control.attach(cores.core_ports());
-    watch_listeners(config, &all, &cores)?;
+    let serving = Serving {
+        kafka: cores.address(),
+        http: gateway.map(Gateway::address),
+        peer,
+        identity,
+        advertised: all[0].advertised.clone(),
+        listeners: all,
+        driver,
+    };
+    Ok((
+        Broker {
+            control,
+            cores,
+            was_clean,
+        },
+        serving,
+    ))
+}
+
+fn recover(
+    config: &ServeConfig,
+    directory: &Directory,
+    state: &::gateway::State,
+) -> Result<Vec<Recovered>, BootError> {
+    let shards = directory.shards();
+    state.begin("recovers the cores", shards);
+    let recovered = recovery::recover_all(&config.data_dir, shards, &|| state.finish_part())?;
+    directory.expect_metadata(&recovered)?;
+    recovery::remove_orphans(&config.data_dir, &recovered);
+    keep_ballast(config);
+    Ok(recovered)
+}
+
+/// Tells the log and the gateway that the broker serves.
+fn announce(
+    config: &ServeConfig,
+    serving: &Serving,
+    cores: &mut Running,
+    gateway: Option<&Gateway>,
+) -> Result<(), BootError> {
+    watch_listeners(config, &serving.listeners, cores)?;
     // A relative path depends on the working directory, which readers of the value do not know.
     let data = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
-    tracing::info!(kafka = %bound, cores = shards, driver = driver.name(), data = %data.display(), "serving");
+    let driver = serving.driver.name();
+    tracing::info!(kafka = %serving.kafka, cores = cores.meters().len(), driver, data = %data.display(), "serving");
     if let Some(gateway) = gateway {
         let guest = cores.take_guest().and_then(gateway::guest);
         let serving = ::gateway::Serving {
-            broker: config.broker.broker,
-            cluster: directory.cluster_id(),
-            kafka: advertised.to_string(),
+            broker: serving.identity.broker,
+            cluster: model::ids::uuid_text(&serving.identity.cluster),
+            kafka: serving.advertised.to_string(),
             data_dir: data,
-            driver: driver.name(),
+            driver,
             cores: cores.meters().to_vec(),
         };
         gateway.state().serve(serving, guest);
     }
-    let serving = Serving {
-        kafka: cores.address(),
-        http: gateway.map(Gateway::address),
-        advertised,
-        listeners: all,
-        driver,
-    };
-    Ok((Broker { control, cores }, serving))
+    Ok(())
+}
+
+/// The addresses for the registration.
+fn endpoint(config: &ServeConfig, id: BrokerId, all: &[Bound]) -> BrokerEndpoint {
+    let listeners = all.iter().map(
+        |Bound {
+             listener,
+             advertised,
+         }| ListenerEndpoint {
+            name: listener.name.clone(),
+            host: advertised.host.clone(),
+            port: advertised.port,
+        },
+    );
+    BrokerEndpoint {
+        id,
+        host: all[0].advertised.host.clone(),
+        port: all[0].advertised.port,
+        rack: config.rack.clone(),
+        listeners: listeners.collect(),
+    }
+}
+
+fn binder(config: ServeConfig) -> control::BindFn {
+    Arc::new(move || peers::bind(&config, None).map_err(|error| error.to_string()))
 }
 
 /// A forgotten `-c` or an incomplete restore must not go unnoticed.
-fn warn_of_lost_security(config: &ServeConfig, image: &Image, missing_key: Option<PathBuf>) {
+fn warn_of_lost_security(config: &BrokerConfig, image: &Image, missing_key: Option<PathBuf>) {
     // Only a broker that enforces rights signs an audit log.
-    let was_secured = image.audit_head(config.broker.broker).is_some();
-    if was_secured && !config.broker.access.is_enforced {
+    let was_secured = image.audit_head(config.broker).is_some();
+    if was_secured && !config.access.is_enforced {
         tracing::warn!(
             "this data directory was served with logins, and now every client may do everything; start with its configuration file (-c FILE) or with --login"
         );

@@ -14,6 +14,7 @@ pub(crate) mod cat;
 pub(crate) mod certs;
 pub(crate) mod check;
 pub(crate) mod client;
+mod cluster;
 mod configuration;
 pub(crate) mod consume;
 pub(crate) mod context;
@@ -79,6 +80,9 @@ enum Verb {
     Serve(serve::Serve),
     /// Look at this machine, ask a few questions and write a configuration file.
     Init(init::Init),
+    /// Add brokers to the cluster and look after it.
+    #[command(subcommand)]
+    Cluster(cluster::Verb),
     /// Create, list, describe, alter and delete topics.
     #[command(subcommand)]
     Topic(topic::Verb),
@@ -190,6 +194,7 @@ fn carry_out(cli: &Cli) -> Result<(), Failure> {
         Verb::Dev(args) => serve::dev(args),
         Verb::Serve(args) => serve::serve(args),
         Verb::Init(args) => init::run(args),
+        Verb::Cluster(verb) => cluster::run(verb),
         Verb::Topic(verb) => topic::run(verb),
         Verb::Produce(args) => produce::run(args),
         Verb::Consume(args) => consume::run(args),

@@ -6,10 +6,12 @@
 //! Source: docs/design/kafka.md#administration, docs/design/kafka.md#newer-protocols; KIP-595, KIP-714.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use model::ids::{BrokerId, PartitionId};
 
 use crate::error::MetadataError;
+use crate::invitation::{InviteError, Invited};
 use crate::metadata::BrokerEndpoint;
 use crate::mirror::MirrorChange;
 use crate::replication::{Elected, ElectionError, Pulse, UncleanElection, UncleanPlan};
@@ -19,6 +21,8 @@ use crate::replication::{Elected, ElectionError, Pulse, UncleanElection, Unclean
 pub enum ClusterCommand {
     /// Describes the metadata voters and their progress.  Reply: [`ClusterReply::Quorum`].
     Quorum,
+    /// Makes a token with this lifetime that lets one broker join.  Reply: [`ClusterReply::Invited`].
+    Invite(Duration),
     /// Which of its metrics a client is to send.  Reply: [`ClusterReply::Telemetry`].
     Telemetry(TelemetryClient),
     /// Change which topics another cluster fills.  Reply: [`ClusterReply::Mirrored`].
@@ -36,6 +40,8 @@ pub enum ClusterCommand {
 pub enum ClusterReply {
     /// To `Quorum`, with the addresses of the registered brokers.
     Quorum(Result<(QuorumView, Vec<BrokerEndpoint>), MetadataError>),
+    /// To `Invite`.
+    Invited(Invited),
     /// To `Telemetry`.
     Telemetry(Result<TelemetryPlan, MetadataError>),
     /// To `Mirror`.
@@ -104,6 +110,7 @@ impl ClusterCommand {
     pub const fn refused(&self, error: MetadataError) -> ClusterReply {
         match self {
             Self::Quorum => ClusterReply::Quorum(Err(error)),
+            Self::Invite(_) => ClusterReply::Invited(Err(InviteError::Metadata(error))),
             Self::Telemetry(_) => ClusterReply::Telemetry(Err(error)),
             Self::Mirror(_) => ClusterReply::Mirrored(Err(error)),
             Self::Pulse => ClusterReply::Pulse(Err(error)),

@@ -19,6 +19,7 @@ pub mod config;
 pub mod coordinator;
 pub mod error;
 pub mod group;
+pub mod invitation;
 pub mod login;
 pub mod metadata;
 pub mod mirror;

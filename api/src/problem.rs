@@ -298,6 +298,10 @@ problems! {
     NO_SUCH_BACKUP = "RMQ-7030" 404 "no such backup is running",
         "it has ended, it read nothing for two minutes, newer backups displaced it, or the broker restarted",
         "start the backup again; it reuses the segments that it has saved";
+    /// The first invitation could not open the peer listener.
+    NO_PEER_LISTENER = "RMQ-7040" 409 "the broker cannot listen for other brokers",
+        "the first invitation opens the peer port and writes the cluster's key into the data directory",
+        "free the port, or start the broker with another --peer-listen HOST:PORT; if the message names a file, check the disk";
 }
 
 /// One occurrence of a problem.

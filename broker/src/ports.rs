@@ -6,9 +6,11 @@
 //! Source: docs/design/runtime.md#threads, docs/design/metadata.md#state-machine.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use api::cluster::QuorumView;
 use api::error::MetadataError;
+use api::invitation::Invited;
 use api::replication::Pulse;
 use model::ids::{BrokerId, MetaIndex, ShardId, TopicPartition};
 use model::offset::{LeaderEpoch, Offset};
@@ -21,6 +23,8 @@ use crate::peer::PeerCore;
 /// A shard's request to the control core.
 #[derive(Clone, Debug)]
 pub enum Wish {
+    /// Make an invitation with this lifetime.  Answer: [`CoreMessage::Invited`].
+    Invite(Duration),
     /// Change the metadata.  Answer: [`CoreMessage::Proposed`].
     Change(MetadataCommand),
     /// Describe the metadata quorum.  Answer: [`CoreMessage::Quorum`].
@@ -58,6 +62,13 @@ pub enum CoreMessage {
         id: u64,
         /// Outcome.
         result: Result<MetadataResult, MetadataError>,
+    },
+    /// An invitation was committed, or failed.
+    Invited {
+        /// The proposal's id.
+        id: u64,
+        /// Outcome.
+        result: Invited,
     },
     /// The metadata quorum as it is.
     Quorum {
@@ -204,6 +215,11 @@ pub trait CorePort: Send + Sync {
     /// Hands a link over without waiting. A full mailbox drops it, and the dialing core tries again later.
     fn try_hand_over(&self, handover: Handover) {
         drop(handover);
+    }
+    /// Hands a message over without waiting, or returns it if there is no room. The default suits ports without a bound.
+    fn try_deliver(&self, message: CoreMessage) -> Option<CoreMessage> {
+        self.deliver(message);
+        None
     }
     /// Hands a message over and wakes the core.
     fn deliver(&self, message: CoreMessage);

@@ -344,6 +344,7 @@ impl Shard {
             Command::Partition(command) => self.handle_partition_command(now, origin, command),
             Command::Topic(command) => self.handle_topic_command(now, origin, command),
             Command::Cluster(ClusterCommand::Quorum) => self.ask_quorum(now, origin),
+            Command::Cluster(ClusterCommand::Invite(ttl)) => self.invite(now, origin, ttl),
             Command::Cluster(ClusterCommand::Mirror(change)) => {
                 self.change_mirror(now, origin, change)
             }

@@ -9,6 +9,7 @@
 mod directory;
 mod election;
 pub mod frame;
+pub mod joining;
 mod lane;
 mod limits;
 mod links;

@@ -321,7 +321,7 @@ impl Node {
             "broker {} cannot take part in the cluster: {why}",
             self.config.broker.broker
         );
-        self.fail(Output::Fatal(Fatal::new(Reason::RaftStorageFailed, what)));
+        self.fail(Output::Fatal(Fatal::new(Reason::Expelled, what)));
     }
 
     /// Ends the node. `last` is its last output.

@@ -10,14 +10,16 @@ mod tests;
 
 use std::path::Path;
 
+use broker::metadata::MetadataCommand;
+use cluster::{decode_entry, load_image};
 use raft_host::hard_state::choose;
 use raft_host::log::scan::LogError;
 use raft_host::restore::Note;
 use raft_host::{RestoreError, Restored, restore};
 
 use crate::directory::{NAME, RaftDirectory};
+use crate::keys::{JOIN_FILE, KEY_FILE, read_keys, read_pending};
 use crate::settings::ControlError;
-use crate::voter::{decode_entry, load_image};
 
 /// A finding about the metadata log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,10 +52,64 @@ pub fn check(data_dir: &Path) -> Option<Vec<MetadataFinding>> {
         Ok(restored) => {
             findings.extend(restored.notes.iter().map(note));
             findings.extend(contents(&restored));
+            if is_member(&restored) && !data_dir.join(KEY_FILE).exists() {
+                let what = "the cluster's key is missing; copy it from another broker".to_owned();
+                findings.push(MetadataFinding {
+                    file: KEY_FILE.to_owned(),
+                    ..damage("", what)
+                });
+            }
         }
         Err(error) => findings.push(refusal(&error)),
     }
     Some(findings)
+}
+
+/// Reads the cluster's key and the record of a pending join as a start would.
+#[must_use]
+pub fn check_membership(data_dir: &Path) -> Vec<MetadataFinding> {
+    let about = |file: &str, what| MetadataFinding {
+        file: file.to_owned(),
+        ..damage("", what)
+    };
+    let join = read_pending(data_dir)
+        .transpose()
+        .map(|pending| match pending {
+            Ok(_) => MetadataFinding {
+                severity: MetadataSeverity::Repairable,
+                ..about(
+                    JOIN_FILE,
+                    "a join was interrupted; a start with --join continues it".to_owned(),
+                )
+            },
+            Err(error) => about(JOIN_FILE, error.to_string()),
+        });
+    let key = match read_keys(data_dir) {
+        Err(error) => Some(about(KEY_FILE, error.to_string())),
+        Ok(Some(_)) if join.is_none() && RaftDirectory::existing(data_dir).is_none() => {
+            Some(damage(
+                "",
+                "this member of a cluster has lost its metadata log".to_owned(),
+            ))
+        }
+        Ok(_) => None,
+    };
+    key.into_iter().chain(join).collect()
+}
+
+/// Whether the log says that its broker has invited or joined.
+fn is_member(restored: &Restored) -> bool {
+    let image = restored
+        .snapshot
+        .as_ref()
+        .and_then(|snapshot| load_image(&snapshot.data, snapshot.index).ok());
+    image.is_some_and(|image| image.membership().is_founded())
+        || restored.entries.iter().any(|entry| {
+            matches!(
+                decode_entry(entry),
+                Ok(Some(MetadataCommand::Membership(_)))
+            )
+        })
 }
 
 fn judge(directory: &RaftDirectory) -> Result<Restored, ControlError> {

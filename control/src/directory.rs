@@ -68,6 +68,14 @@ impl RaftDirectory {
         })
     }
 
+    /// A second handle, for writes on another thread.
+    pub(crate) fn duplicate(&self) -> Self {
+        Self {
+            path: self.path.clone(),
+            open: BTreeMap::new(),
+        }
+    }
+
     /// The directory if it is there.
     pub(crate) fn existing(data_dir: &Path) -> Option<Self> {
         let path = data_dir.join(NAME);
@@ -300,7 +308,7 @@ fn read_whole(path: &Path, access: Access) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn sync_directory(path: &Path) -> io::Result<()> {
+pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
@@ -313,7 +321,7 @@ fn describe(write: &Write) -> (&'static str, &str) {
     }
 }
 
-fn io_error(what: &'static str, path: &Path, source: io::Error) -> ControlError {
+pub(crate) fn io_error(what: &'static str, path: &Path, source: io::Error) -> ControlError {
     ControlError::Io {
         what,
         path: path.to_owned(),

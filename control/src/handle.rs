@@ -2,67 +2,62 @@
 //!
 //! Owns: its thread and executor.
 //! Never: ends the process itself; it calls `on_fatal`.
-//! Invariants: [`start`] returns when the broker is registered and the offsets topic exists, or the thread is
-//! gone.
+//! Invariants: the stages of a start arrive in order; a failure before the broker serves is returned, not fatal.
 //! Source: docs/design/runtime.md#memory, docs/design/runtime.md#threads.
 
-use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use broker::CorePort;
 use broker::metadata::Image;
-use crossbeam_channel::Sender;
+use crossbeam_channel::{Receiver, Sender, after, select};
 use model::fatal::{Fatal, Reason};
-use model::ids::MetaIndex;
 
-use crate::boot::boot;
 use crate::mailbox::{Mail, Mailbox, Port, mailbox};
 use crate::runtime::Runtime;
-use crate::service::Service;
+use crate::service::{Service, Stage};
 use crate::settings::{ControlConfig, ControlError, FatalFn};
-use crate::voter::Voter;
+
+/// How often a start that waits for other brokers says so.
+const REMINDER: Duration = Duration::from_secs(10);
 
 /// The running control core. Dropping it stops it as [`ControlHandle::shutdown`] does.
 #[derive(Debug)]
 pub struct ControlHandle {
     port: Port,
+    stages: Receiver<Stage>,
+    is_member: bool,
     thread: Option<JoinHandle<()>>,
 }
 
-/// Starts the control core and waits until this broker is registered.
+/// Starts the control core, and waits for the image that the data cores start from.
 ///
-/// Returns the handle, and the initial image and index for the data cores.
+/// A member of a cluster may depend on other brokers for that, and gives up when `stop` has a message.
 ///
 /// # Errors
 /// See [`ControlError`]; the thread is gone then.
 pub fn start(
     config: ControlConfig,
-) -> Result<(ControlHandle, Arc<Image>, MetaIndex), ControlError> {
+    stop: &Receiver<()>,
+) -> Result<(ControlHandle, Arc<Image>), ControlError> {
     let (port, mailbox) =
-        mailbox(config.shards).map_err(|error| system("event descriptor", error))?;
-    let (started, start) = crossbeam_channel::bounded(1);
+        mailbox(config.shards).map_err(|error| ControlError::system("event descriptor", error))?;
+    let (reached, stages) = crossbeam_channel::unbounded();
+    let (own, is_member) = (port.clone(), config.member.is_some());
     let thread = std::thread::Builder::new()
         .name("control".to_owned())
-        .spawn(move || run(&config, mailbox, &started))
-        .map_err(|error| system("control thread", error))?;
-    match start.recv().unwrap_or(Err(ControlError::Ended)) {
-        Ok(image) => {
-            let index = image.index();
-            Ok((
-                ControlHandle {
-                    port,
-                    thread: Some(thread),
-                },
-                image,
-                index,
-            ))
-        }
-        Err(error) => {
-            // It ends by itself; a panic in it was already reported to `on_fatal`.
-            drop(thread.join());
-            Err(error)
-        }
+        .spawn(move || run(config, &own, mailbox, &reached))
+        .map_err(|error| ControlError::system("control thread", error))?;
+    let handle = ControlHandle {
+        port,
+        stages,
+        is_member,
+        thread: Some(thread),
+    };
+    match handle.next_stage(stop)? {
+        Stage::Started(image) => Ok((handle, image)),
+        _ => Err(ControlError::Ended),
     }
 }
 
@@ -79,9 +74,43 @@ impl ControlHandle {
         self.port.send(Mail::Attach(cores));
     }
 
+    /// Waits until the broker is registered and not fenced. The data cores must be attached.
+    ///
+    /// # Errors
+    /// As [`start`].
+    pub fn await_serving(&self, stop: &Receiver<()>) -> Result<(), ControlError> {
+        self.next_stage(stop).map(drop)
+    }
+
+    /// Moves this broker's leaderships to others, and waits for that at most `timeout`.
+    pub fn hand_over(&self, timeout: Duration) {
+        self.port.send(Mail::HandOver);
+        // An interrupted start may have come to its end meanwhile.
+        while let Ok(Stage::Serving) = self.stages.recv_timeout(timeout) {}
+    }
+
     /// Stops the control core and waits for its thread. The data cores should have stopped before.
     pub fn shutdown(self) {
         drop(self);
+    }
+
+    fn next_stage(&self, stop: &Receiver<()>) -> Result<Stage, ControlError> {
+        let stage = loop {
+            if !self.is_member {
+                break self.stages.recv();
+            }
+            select! {
+                recv(self.stages) -> stage => break stage,
+                recv(stop) -> _ => return Err(ControlError::Interrupted),
+                recv(after(REMINDER)) -> _ => tracing::warn!(
+                    "still waiting for the metadata quorum: start the other brokers, and check that their peer ports can be reached"
+                ),
+            }
+        };
+        match stage.map_err(|_| ControlError::Ended)? {
+            Stage::Failed(error) => Err(error),
+            stage => Ok(stage),
+        }
     }
 }
 
@@ -95,43 +124,18 @@ impl Drop for ControlHandle {
     }
 }
 
-type Started = Sender<Result<Arc<Image>, ControlError>>;
-
 /// The thread.
-fn run(config: &ControlConfig, mailbox: Mailbox, started: &Started) {
+fn run(config: ControlConfig, port: &Port, mailbox: Mailbox, reached: &Sender<Stage>) {
     let _guard = PanicGuard(Arc::clone(&config.on_fatal));
     let runtime = match config.has_io_uring {
         true => Runtime::prefer_glommio(),
-        false => Runtime::on_threads(),
+        false => Runtime::Threads,
     };
-    let runtime = runtime.map_err(|error| system("helper thread of the control core", error));
-    let outcome = runtime.map(Rc::new).and_then(|runtime| {
-        let voter = Voter::open(config, Rc::clone(&runtime))?;
-        runtime.run(live(config, voter, mailbox, started));
-        Ok(())
-    });
-    match outcome {
-        Ok(()) => {}
-        Err(error) => drop(started.send(Err(error))),
+    match Service::open(config, port, mailbox, reached.clone()) {
+        Ok(service) => runtime.run(Box::pin(service.serve(&runtime))),
+        Err(error) => drop(reached.send(Stage::Failed(error))),
     }
-}
-
-async fn live(config: &ControlConfig, mut voter: Voter, mailbox: Mailbox, started: &Started) {
-    if let Err(error) = boot(&mut voter, config).await {
-        drop(started.send(Err(error)));
-        return;
-    }
-    (config.on_image)(voter.image());
-    drop(started.send(Ok(Arc::clone(voter.image()))));
-    let on_image = Arc::clone(&config.on_image);
-    if let Err(fatal) = Service::new(voter, mailbox, on_image).serve().await {
-        tracing::error!(reason = ?fatal.reason, detail = fatal.detail, "the control core cannot go on");
-        (config.on_fatal)(&fatal);
-    }
-}
-
-fn system(what: &'static str, source: std::io::Error) -> ControlError {
-    ControlError::System { what, source }
+    port.links().stop();
 }
 
 /// Ends the process if the thread panics where panics unwind (tests, debug builds).

@@ -1,30 +1,34 @@
 //! The shell of the control core.
 //!
-//! Owns: one thread that runs Raft over its files, applies what commits, and tells
-//! the data cores.
+//! Owns: one thread that drives `cluster::Node`, with its files, its links and the cluster's key.
 //! Never: runs on a data core; decides what metadata means, `broker::metadata` does.
 //! Invariants: deltas reach every core in index order, each once, none lost between start and
 //! attach; a proposal is answered after every core applied everything it depends on.
 //! Source: docs/design/runtime.md#threads, docs/design/metadata.md#state-machine, docs/design/metadata.md#raft, ADR-0007.
 
-mod boot;
+mod admission;
+mod callback;
 mod check;
 mod directory;
 mod handle;
+mod join;
+mod keys;
 pub mod links;
 mod mailbox;
+mod outbox;
 mod runtime;
 mod seed;
 mod service;
 mod settings;
-mod voter;
-mod waiting;
+mod worker;
 
-pub use check::{MetadataFinding, MetadataSeverity, check};
+pub use check::{MetadataFinding, MetadataSeverity, check, check_membership};
 pub use handle::{ControlHandle, start};
+pub use join::{Applicant, finish_join};
+pub use keys::{JOIN_FILE, KEY_FILE, read_keys, read_pending, write_keys};
 pub use mailbox::Port;
 pub use seed::seed;
-pub use settings::{ControlConfig, ControlError, FatalFn, FirstUserFn, ImageFn};
+pub use settings::{BindFn, ControlConfig, ControlError, FatalFn, FirstUserFn, ImageFn, PeerPort};
 
 #[cfg(test)]
 #[macro_use]

@@ -10,13 +10,16 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use broker::{ControlPort, CorePort, Proposal};
-use crossbeam_channel::{Receiver, Sender, TrySendError};
+use broker::peer::PeerCore;
+use broker::{ControlPort, CorePort, Proposal, Wish};
+use crossbeam_channel::{Receiver, SendError, Sender};
 use model::ids::{MetaIndex, ShardId};
 use rustix::event::{EventfdFlags, eventfd};
 use rustix::io::{Errno, retry_on_intr};
 
-/// Proposals and requests that may wait for the control core.
+use crate::links::Links;
+
+/// Proposals that may wait for the control core. Reports are not refused: each answers a notice, which bounds them.
 pub(crate) const MAIL_MAX: usize = 1_024;
 
 /// A message to the control core.
@@ -25,6 +28,8 @@ pub(crate) enum Mail {
     Propose(Proposal),
     /// The data cores run; deltas go to them from now on.
     Attach(Vec<Arc<dyn CorePort>>),
+    /// Give up all leaderships; the data cores still run.
+    HandOver,
     /// Stop.
     Stop,
 }
@@ -42,6 +47,7 @@ struct Shared {
 #[derive(Clone, Debug)]
 pub struct Port {
     sender: Sender<Mail>,
+    links: Links,
     shared: Arc<Shared>,
 }
 
@@ -57,7 +63,7 @@ pub(crate) struct Mailbox {
 /// # Errors
 /// No event descriptor can be had.
 pub(crate) fn mailbox(shards: u16) -> io::Result<(Port, Mailbox)> {
-    let (sender, receiver) = crossbeam_channel::bounded(MAIL_MAX);
+    let (sender, receiver) = crossbeam_channel::unbounded();
     let event = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
     let applied = (0..shards).map(|_| AtomicU64::new(0)).collect();
     let shared = Arc::new(Shared {
@@ -65,9 +71,11 @@ pub(crate) fn mailbox(shards: u16) -> io::Result<(Port, Mailbox)> {
         is_signalled: AtomicBool::new(false),
         event,
     });
+    let signal = Arc::clone(&shared);
     Ok((
         Port {
             sender,
+            links: Links::new(move || signal.wake()),
             shared: Arc::clone(&shared),
         },
         Mailbox { receiver, shared },
@@ -75,17 +83,27 @@ pub(crate) fn mailbox(shards: u16) -> io::Result<(Port, Mailbox)> {
 }
 
 impl Port {
-    /// Sends a message, blocking while the mailbox is full. For the main thread only.
+    /// Sends one of the few messages of the main thread.
     pub(crate) fn send(&self, mail: Mail) {
         // An error means that the control core is gone.
         drop(self.sender.send(mail));
         self.wake();
     }
 
+    pub(crate) fn wake(&self) {
+        self.shared.wake();
+    }
+
+    pub(crate) fn links(&self) -> &Links {
+        &self.links
+    }
+}
+
+impl Shared {
     fn wake(&self) {
-        if !self.shared.is_signalled.swap(true, Ordering::SeqCst) {
+        if !self.is_signalled.swap(true, Ordering::SeqCst) {
             let one = 1_u64.to_ne_bytes();
-            let outcome = retry_on_intr(|| rustix::io::write(&self.shared.event, &one));
+            let outcome = retry_on_intr(|| rustix::io::write(&self.event, &one));
             // A full counter is readable as well.
             assert!(
                 matches!(outcome, Ok(8) | Err(Errno::AGAIN)),
@@ -97,16 +115,18 @@ impl Port {
 
 impl ControlPort for Port {
     fn propose(&self, proposal: Proposal) -> Result<(), Box<Proposal>> {
-        match self.sender.try_send(Mail::Propose(proposal)) {
-            Ok(()) => {
-                self.wake();
-                Ok(())
-            }
-            Err(TrySendError::Full(mail) | TrySendError::Disconnected(mail)) => match mail {
-                Mail::Propose(proposal) => Err(Box::new(proposal)),
-                Mail::Attach(_) | Mail::Stop => Ok(()),
-            },
+        if self.sender.len() >= MAIL_MAX && !matches!(proposal.wish, Wish::Report(_)) {
+            return Err(Box::new(proposal));
         }
+        if let Err(SendError(Mail::Propose(proposal))) = self.sender.send(Mail::Propose(proposal)) {
+            return Err(Box::new(proposal));
+        }
+        self.wake();
+        Ok(())
+    }
+
+    fn dial(&self, shard: ShardId, peer: PeerCore) {
+        self.links.dial_core(shard, peer);
     }
 
     fn applied(&self, shard: ShardId, index: MetaIndex) {

@@ -1,6 +1,6 @@
-//! How the control core waits: on glommio, or on plain threads where io_uring is refused.
+//! How the control core waits: on glommio, or in `poll` where io_uring is refused.
 //!
-//! Owns: the executor or the helper thread, and both kinds of wait: for the mailbox and for a write.
+//! Owns: the executor, and the wait for the mailbox.
 //! Never: touches a file, so durability is the same on both.
 //! Invariants: the control core is one task. Without glommio every wait blocks its thread, and no future is ever pending.
 //! Source: ADR-0028.
@@ -8,11 +8,10 @@
 use std::future::{Future, poll_fn};
 use std::io;
 use std::os::fd::OwnedFd;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, Sender};
 use glommio::io::PollableFd;
 use glommio::timer::Timer;
 use glommio::{LocalExecutor, LocalExecutorBuilder, Placement};
@@ -23,66 +22,38 @@ use rustix::io::Errno;
 /// suffices.
 const IO_MEMORY_BYTES: usize = 64 * 1024;
 
-/// Entries of the executor's rings: it polls one descriptor and waits for one helper.
+/// Entries of the executor's rings: it polls one descriptor and waits for one timer.
 const RING_DEPTH: usize = 32;
-
-type Job = Box<dyn FnOnce() + Send>;
 
 /// Runs the task of the control core.
 #[derive(Debug)]
 pub(crate) enum Runtime {
     Glommio(Box<LocalExecutor>),
-    /// The queue of the helper thread, which ends with it.
-    Threads(Sender<Job>),
+    Threads,
 }
 
 impl Runtime {
     /// Glommio, or threads if the data cores' rings have used up the locked memory.
-    pub(crate) fn prefer_glommio() -> io::Result<Self> {
+    pub(crate) fn prefer_glommio() -> Self {
         let builder = LocalExecutorBuilder::new(Placement::Unbound)
             .name("control")
             .io_memory(IO_MEMORY_BYTES)
             .ring_depth(RING_DEPTH);
         match builder.make() {
-            Ok(executor) => Ok(Self::Glommio(Box::new(executor))),
+            Ok(executor) => Self::Glommio(Box::new(executor)),
             Err(error) => {
                 tracing::warn!(%error, "the control core runs without io_uring");
-                Self::on_threads()
+                Self::Threads
             }
         }
-    }
-
-    pub(crate) fn on_threads() -> io::Result<Self> {
-        let (sender, jobs) = crossbeam_channel::bounded::<Job>(1);
-        std::thread::Builder::new()
-            .name("control-files".to_owned())
-            .spawn(move || jobs.into_iter().for_each(|job| job()))?;
-        Ok(Self::Threads(sender))
     }
 
     pub(crate) fn run(&self, task: impl Future<Output = ()>) {
         match self {
             Self::Glommio(executor) => executor.run(task),
-            Self::Threads(_) => {
+            Self::Threads => {
                 let state = pin!(task).poll(&mut Context::from_waker(Waker::noop()));
                 assert!(state.is_ready(), "the task waits only through its runtime");
-            }
-        }
-    }
-
-    /// Starts `work` on the helper thread.
-    pub(crate) fn spawn_blocking<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Work<T> {
-        match self {
-            Self::Glommio(_) => Work::Glommio(Box::pin(glommio::executor().spawn_blocking(work))),
-            Self::Threads(jobs) => {
-                let (sender, result) = crossbeam_channel::bounded(1);
-                // The result has no receiver if the write came back too late.
-                let sent = jobs.send(Box::new(move || drop(sender.send(work()))));
-                assert!(sent.is_ok(), "the helper thread runs");
-                Work::Threads(result)
             }
         }
     }
@@ -90,24 +61,8 @@ impl Runtime {
     pub(crate) fn register_event(&self, descriptor: OwnedFd) -> io::Result<Event> {
         Ok(match self {
             Self::Glommio(_) => Event::Glommio(PollableFd::new(descriptor)?),
-            Self::Threads(_) => Event::Threads(descriptor),
+            Self::Threads => Event::Threads(descriptor),
         })
-    }
-}
-
-/// Work on the helper thread.
-pub(crate) enum Work<T> {
-    Glommio(Pin<Box<dyn Future<Output = T>>>),
-    Threads(Receiver<T>),
-}
-
-impl<T> Work<T> {
-    /// Its result, or `None` after `timeout`. The work goes on then.
-    pub(crate) async fn wait(&mut self, timeout: Duration) -> Option<T> {
-        match self {
-            Self::Glommio(work) => within(timeout, work).await,
-            Self::Threads(result) => result.recv_timeout(timeout).ok(),
-        }
     }
 }
 

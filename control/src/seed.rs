@@ -8,14 +8,10 @@
 use std::path::Path;
 
 use broker::metadata::Image;
-use broker::metadata::codec::encode_image;
 use model::ids::BrokerId;
-use raft_host::Snapshot;
-use raft_host::restore::bootstrap_from;
 
 use crate::directory::RaftDirectory;
 use crate::settings::ControlError;
-use crate::voter::identity;
 
 /// Gives a new data directory a metadata log that begins with `image`.
 ///
@@ -27,12 +23,5 @@ pub fn seed(
     cluster: &str,
     image: &Image,
 ) -> Result<(), ControlError> {
-    let identity = identity(broker, cluster);
-    let snapshot = Snapshot {
-        index: image.index().get(),
-        term: 1,
-        configuration: raft_host::Configuration::of(&[identity.node]),
-        data: encode_image(image),
-    };
-    RaftDirectory::open(data_dir, &bootstrap_from(&identity, &snapshot)).map(drop)
+    RaftDirectory::open(data_dir, &cluster::found_from(broker, cluster, image)).map(drop)
 }

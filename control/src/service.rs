@@ -1,229 +1,358 @@
-//! Serving the data cores.
+//! The loop around `cluster::Node`.
 //!
-//! Owns: proposals under way, deltas, answers that wait for the cores.
-//! Never: answers before every core applied the entries that the answer depends on.
-//! Invariants: deltas in index order, each once, to every core; before the cores are attached they are kept.
-//! Source: docs/design/metadata.md#state-machine, docs/design/runtime.md#threads.
+//! Owns: moving the node's inputs and outputs between mailbox, links, writer threads and data cores.
+//! Never: decides anything about the quorum or the metadata; waits for a disk, a peer or a data core.
+//! Invariants: a failed write ends the loop; a stop waits for the writes in flight; an idle single broker never wakes.
+//! Source: ADR-0038, docs/design/runtime.md#threads.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
-use api::error::MetadataError;
-use broker::metadata::codec::encode_command;
-use broker::{CoreMessage, CorePort, Proposal, Wish};
+use broker::metadata::Image;
+use broker::{Proposal, Wish};
+use cluster::{Ending, Input, Lane, Level, LinkId, Node, NodeConfig, Output, Written};
+use crossbeam_channel::Sender;
 use model::fatal::{Fatal, Reason};
-use model::ids::{MetaIndex, ShardId};
+use model::time::Now;
+use raft_host::Write;
 
-use crate::mailbox::{MAIL_MAX, Mail, Mailbox};
-use crate::settings::ImageFn;
-use crate::voter::{Progress, Voter};
-use crate::waiting::Retry;
+use crate::admission::Admission;
+use crate::directory::{Carried, RaftDirectory};
+use crate::links::{Cause, Event, Links};
+use crate::mailbox::{MAIL_MAX, Mail, Mailbox, Port};
+use crate::outbox::Outbox;
+use crate::runtime::Runtime;
+use crate::settings::{ControlConfig, ControlError};
+use crate::worker::Worker;
 
-/// Proposals that are not answered yet; more are refused.
-const PROPOSALS_MAX: usize = 4_096;
+/// Events of links in one turn, so that a busy peer cannot starve the timers.
+const EVENTS_MAX: usize = 1_024;
 
-/// The sender of a proposal.
-#[derive(Clone, Copy, Debug)]
-struct Asker {
-    shard: ShardId,
-    id: u64,
-    term: u64,
-}
-
-/// An answer that waits until every core applied `after`.
+/// What the main thread waits for.
 #[derive(Debug)]
-struct Answer {
-    after: MetaIndex,
-    shard: ShardId,
-    message: CoreMessage,
+pub(crate) enum Stage {
+    /// The data cores may start from this image.
+    Started(Arc<Image>),
+    Serving,
+    HandedOver,
+    /// The broker will not serve.
+    Failed(ControlError),
 }
 
-/// Whether to go on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Course {
-    Serve,
-    Stop,
-}
+type Writer = Worker<RaftDirectory, Result<Carried, ControlError>>;
 
 pub(crate) struct Service {
-    voter: Voter,
+    config: Arc<ControlConfig>,
+    node: Node,
     mailbox: Mailbox,
-    on_image: ImageFn,
-    /// By shard; empty until attached.
-    cores: Vec<Arc<dyn CorePort>>,
-    /// Deltas from before the cores were attached.
-    kept: Vec<CoreMessage>,
-    /// By log index.
-    askers: BTreeMap<u64, Asker>,
-    answers: VecDeque<Answer>,
-    /// Index of the last delta.
-    delivered: MetaIndex,
+    links: Links,
+    outbox: Outbox,
+    admission: Admission,
+    log: Writer,
+    snapshots: Writer,
+    reached: Sender<Stage>,
+    is_serving: bool,
+    is_stopping: bool,
 }
 
 impl Service {
-    pub(crate) fn new(voter: Voter, mailbox: Mailbox, on_image: ImageFn) -> Self {
-        let delivered = MetaIndex::new(0);
-        Self {
-            voter,
-            mailbox,
-            on_image,
-            cores: Vec::new(),
-            kept: Vec::new(),
-            askers: BTreeMap::new(),
-            answers: VecDeque::new(),
-            delivered,
+    /// Reads the metadata log, and opens the links of a member. Blocks.
+    pub(crate) fn open(
+        mut config: ControlConfig,
+        port: &Port,
+        mailbox: Mailbox,
+        reached: Sender<Stage>,
+    ) -> Result<Self, ControlError> {
+        let first = cluster::found(config.broker.broker, &config.broker.cluster_id);
+        let directory = RaftDirectory::open(&config.data_dir, &first)?;
+        let node = Node::open(node_config(&config), &directory.load()?, (config.clock)())?;
+        let member = config.member.take();
+        let config = Arc::new(config);
+        let mut admission = Admission::new(Arc::clone(&config), port);
+        if let Some((keys, peer)) = member {
+            admission.listen(keys, peer)?;
+        } else if !node
+            .quorum()
+            .voters
+            .iter()
+            .map(|voter| voter.broker)
+            .eq([config.broker.broker])
+        {
+            return Err(admission.missing_key());
         }
+        // Both threads start now: a limit on threads must fail the start and not a later write.
+        let writer = |name| {
+            let mut writer = Worker::new(name, directory.duplicate(), port.clone());
+            writer
+                .start()
+                .map(|()| writer)
+                .map_err(|error| ControlError::system("helper thread of the control core", error))
+        };
+        Ok(Self {
+            config,
+            node,
+            mailbox,
+            links: port.links().clone(),
+            outbox: Outbox::default(),
+            admission,
+            log: writer("control-log")?,
+            snapshots: writer("control-snap")?,
+            reached,
+            is_serving: false,
+            is_stopping: false,
+        })
     }
 
-    /// Serves until told to stop.
-    pub(crate) async fn serve(mut self) -> Result<(), Fatal> {
-        let event = self.mailbox.event().map_err(broken)?;
-        let event = self.voter.runtime().register_event(event).map_err(broken)?;
+    /// Serves until it is told to stop or cannot go on.
+    pub(crate) async fn serve(mut self, runtime: &Runtime) {
+        let fatal = match self.run(runtime).await {
+            Ok(()) => return,
+            Err(error) if !self.is_serving => return self.reach(Stage::Failed(error)),
+            Err(ControlError::Fatal(fatal)) => fatal,
+            Err(error) => Fatal::new(Reason::RaftStorageFailed, error.to_string()),
+        };
+        tracing::error!(reason = ?fatal.reason, detail = fatal.detail, "the control core cannot go on");
+        (self.config.on_fatal)(&fatal);
+    }
+
+    async fn run(&mut self, runtime: &Runtime) -> Result<(), ControlError> {
+        let broken = |error: std::io::Error| Fatal::new(Reason::RingFailed, error.to_string());
+        let event = self
+            .mailbox
+            .event()
+            .and_then(|event| runtime.register_event(event))
+            .map_err(broken)?;
         loop {
-            if self.mailbox.is_empty() {
-                let timeout = self.voter.next_retry().map(Retry::left);
-                event.wait(timeout).await.map_err(broken)?;
-            }
             self.mailbox.reset();
-            let course = self.take_mail();
-            let progress = self.voter.drive().await?;
-            self.publish(progress);
-            self.release_answers();
-            if course == Course::Stop {
+            self.take_inputs()?;
+            while let Some(output) = self.node.poll_output() {
+                self.exec(output)?;
+            }
+            while let Some((shard, answer)) = self.admission.poll_answer() {
+                self.outbox.push(shard, answer);
+            }
+            self.outbox.flush()?;
+            if self.is_stopping && self.log.unfinished() + self.snapshots.unfinished() == 0 {
                 return Ok(());
             }
-        }
-    }
-
-    fn take_mail(&mut self) -> Course {
-        for _ in 0..MAIL_MAX {
-            match self.mailbox.try_receive() {
-                Some(Mail::Propose(proposal)) => self.propose(proposal),
-                Some(Mail::Attach(cores)) => self.attach(cores),
-                Some(Mail::Stop) => return Course::Stop,
-                None => return Course::Serve,
+            if self.mailbox.is_empty() && !self.links.has_events() {
+                event.wait(self.timeout()).await.map_err(broken)?;
             }
         }
-        Course::Serve
     }
 
-    fn propose(&mut self, proposal: Proposal) {
-        let Proposal { shard, id, wish } = proposal;
-        let command = match wish {
-            Wish::Change(command) => command,
-            Wish::Report(_) => return,
-            Wish::Quorum => {
-                let view = self.voter.quorum();
-                return self.answer(shard, CoreMessage::Quorum { id, view });
+    /// Frames come before the timeout, so that a late turn does not take a peer for silent.
+    fn take_inputs(&mut self) -> Result<(), ControlError> {
+        for lane in [Lane::Log, Lane::Snapshot] {
+            let written = match self.writer(lane).poll_result().transpose()? {
+                None => continue,
+                Some(Carried::All) => Written::All,
+                Some(Carried::UpTo { done, cause }) => Written::NoRoom {
+                    done,
+                    cause: cause.to_string(),
+                },
+            };
+            self.feed(Input::Written(lane, written));
+        }
+        for _ in 0..EVENTS_MAX {
+            let Some(event) = self.links.poll_event() else {
+                break;
+            };
+            self.handle_event(event);
+        }
+        for _ in 0..MAIL_MAX {
+            let Some(mail) = self.mailbox.try_receive() else {
+                break;
+            };
+            self.handle_mail(mail);
+        }
+        self.admission.take_results(&mut self.node);
+        self.feed(Input::Applied(self.mailbox.applied_by_all()));
+        if self
+            .node
+            .poll_timeout()
+            .is_some_and(|due| due <= self.now().instant)
+        {
+            self.feed(Input::Timeout);
+        }
+        Ok(())
+    }
+
+    fn handle_mail(&mut self, mail: Mail) {
+        match mail {
+            Mail::Propose(Proposal {
+                shard,
+                id,
+                wish: Wish::Invite(ttl),
+            }) => {
+                self.admission
+                    .handle_invite(&mut self.node, (shard, id), ttl);
+            }
+            Mail::Propose(proposal) => self.feed(Input::Proposal(proposal)),
+            Mail::Attach(cores) => {
+                assert!(
+                    cores.len() == self.mailbox.shards(),
+                    "every core of this process is attached"
+                );
+                self.links.attach(cores.clone());
+                self.outbox.attach(cores);
+                self.feed(Input::Attached);
+            }
+            Mail::HandOver => self.feed(Input::Stop),
+            Mail::Stop => {
+                // Without peers no new entries arrive, so the writes come to an end.
+                self.links.stop();
+                self.is_stopping = true;
+            }
+        }
+    }
+
+    fn handle_event(&mut self, event: Event) {
+        let ending = |cause| match cause {
+            Cause::Broken => Ending::Reset,
+            Cause::Other => Ending::Other,
+        };
+        let input = match event {
+            Event::Opened {
+                link,
+                broker,
+                is_dialed,
+                ..
+            } => Input::Opened {
+                link: LinkId(link),
+                peer: broker,
+                is_dialed,
+            },
+            Event::Frame { link, frame } => Input::Frame {
+                link: LinkId(link),
+                bytes: frame,
+            },
+            Event::Closed { link, cause } => Input::Closed {
+                link: LinkId(link),
+                ending: ending(cause),
+            },
+            Event::DialFailed { broker, cause, .. } => Input::DialFailed {
+                peer: broker,
+                ending: ending(cause),
+            },
+            Event::Join {
+                link,
+                from,
+                request,
+                ..
+            } => {
+                return self
+                    .admission
+                    .handle_join(self.node.image(), (link, from), &request);
             }
         };
-        if self.voter.is_stuck() {
-            return self.refuse(shard, id, MetadataError::NoRoom);
-        }
-        if self.askers.len() + self.answers.len() >= PROPOSALS_MAX {
-            let why = "too many metadata changes wait".to_owned();
-            return self.refuse(shard, id, MetadataError::LimitReached(why));
-        }
-        let position = encode_command(&command)
-            .map_err(|error| error.to_string())
-            .and_then(|data| self.voter.propose(data).map_err(|error| error.to_string()));
-        match position {
-            Ok(position) => {
-                let asker = Asker {
-                    shard,
-                    id,
-                    term: position.term,
-                };
-                let old = self.askers.insert(position.index, asker);
-                assert!(old.is_none(), "one proposal per log index");
+        self.feed(input);
+    }
+
+    fn exec(&mut self, output: Output) -> Result<(), ControlError> {
+        match output {
+            Output::Write(lane, writes) => self.write(lane, writes)?,
+            Output::Dial { peer, address } => self.links.dial(peer, &address),
+            Output::Send { link, bytes } => self.links.send(link.0, bytes),
+            Output::Close(link) => self.links.close(link.0),
+            Output::FirstUser => self.make_first_user()?,
+            Output::Started(image) => {
+                self.publish(&image)?;
+                self.reach(Stage::Started(image));
             }
-            Err(why) => self.refuse(shard, id, MetadataError::LimitReached(why)),
-        }
-    }
-
-    fn refuse(&mut self, shard: ShardId, id: u64, why: MetadataError) {
-        let result = Err(why);
-        self.answer(shard, CoreMessage::Proposed { id, result });
-    }
-
-    fn answer(&mut self, shard: ShardId, message: CoreMessage) {
-        self.answers.push_back(Answer {
-            after: self.delivered,
-            shard,
-            message,
-        });
-    }
-
-    /// Delivers the buffered deltas first. No other thread delivers, so the order holds.
-    fn attach(&mut self, cores: Vec<Arc<dyn CorePort>>) {
-        assert!(self.cores.is_empty(), "cores are attached once");
-        assert!(
-            cores.len() == self.mailbox.shards(),
-            "every core of this process is attached"
-        );
-        self.cores = cores;
-        for delta in std::mem::take(&mut self.kept) {
-            self.deliver(&delta);
-        }
-    }
-
-    fn publish(&mut self, progress: Progress) {
-        if !progress.changes.is_empty() {
-            let image = Arc::clone(self.voter.image());
-            self.delivered = image.index();
-            (self.on_image)(&image);
-            let changes = Arc::new(progress.changes);
-            let delta = CoreMessage::Delta {
-                index: self.delivered,
-                image,
-                changes,
-            };
-            match self.cores.is_empty() {
-                true => self.kept.push(delta),
-                false => self.deliver(&delta),
+            Output::Serving => {
+                self.is_serving = true;
+                self.reach(Stage::Serving);
             }
-        }
-        for (position, result) in progress.results {
-            // Entries of an earlier process have no asker here.
-            let Some(asker) = self.askers.remove(&position.index) else {
-                continue;
-            };
-            // The outcome of an entry that another leader put there is not this proposal's.
-            let is_ours = asker.term == position.term;
-            let result = if is_ours {
-                Ok(result)
-            } else {
-                Err(MetadataError::TimedOut)
-            };
-            let Asker { shard, id, .. } = asker;
-            self.answer(shard, CoreMessage::Proposed { id, result });
-        }
-    }
-
-    fn deliver(&self, delta: &CoreMessage) {
-        for core in &self.cores {
-            core.deliver(delta.clone());
-        }
-    }
-
-    /// An answer without a change of its own also waits: if it says that a resource exists, the
-    /// client must find it on every core.
-    fn release_answers(&mut self) {
-        if self.cores.is_empty() {
-            return;
-        }
-        let applied = self.mailbox.applied_by_all();
-        while let Some(answer) = self.answers.pop_front_if(|answer| answer.after <= applied) {
-            let Answer { shard, message, .. } = answer;
-            let core = self.cores.get(usize::from(shard.get()));
-            assert!(core.is_some(), "shard {shard} is attached");
-            if let Some(core) = core {
-                core.deliver(message);
+            Output::StartFailed(error) => return Err(error.into()),
+            Output::Image(image) => self.publish(&image)?,
+            Output::Cores(message) => self.outbox.push_all(&message),
+            Output::Core(shard, message) => self.outbox.push(shard, message),
+            Output::Answer { id, result } => {
+                self.admission.handle_answer(&mut self.node, id, result)
             }
+            Output::Log(Level::Info, line) => tracing::info!("{line}"),
+            Output::Log(Level::Warn, line) => tracing::warn!("{line}"),
+            Output::Log(Level::Error, line) => tracing::error!("{line}"),
+            Output::Stopped => self.reach(Stage::HandedOver),
+            Output::Fatal(fatal) => return Err(fatal.into()),
         }
+        Ok(())
+    }
+
+    fn write(&mut self, lane: Lane, writes: Vec<Write>) -> Result<(), ControlError> {
+        let writer = self.writer(lane);
+        assert!(writer.unfinished() == 0, "a lane has one write at a time");
+        let submitted = writer.submit(move |directory| directory.exec_all(&writes));
+        submitted.map_err(|error| ControlError::system("write of the metadata log", error))
+    }
+
+    fn make_first_user(&mut self) -> Result<(), ControlError> {
+        let made = self
+            .config
+            .first_user
+            .as_ref()
+            .map(|make| make(self.node.image()))
+            .transpose();
+        let made =
+            made.map_err(|error| ControlError::system("creation of the first user", error))?;
+        self.feed(Input::FirstUser(made.unwrap_or_default()));
+        Ok(())
+    }
+
+    /// The links learn of a member before the cores do, because the outbox is flushed last.
+    fn publish(&mut self, image: &Arc<Image>) -> Result<(), ControlError> {
+        self.admission.handle_image(image)?;
+        (self.config.on_image)(image);
+        Ok(())
+    }
+
+    fn timeout(&self) -> Option<Duration> {
+        let due = self
+            .node
+            .poll_timeout()
+            .map(|due| due.since(self.now().instant));
+        due.into_iter().chain(self.outbox.retry()).min()
+    }
+
+    fn writer(&mut self, lane: Lane) -> &mut Writer {
+        match lane {
+            Lane::Log => &mut self.log,
+            Lane::Snapshot => &mut self.snapshots,
+        }
+    }
+
+    fn feed(&mut self, input: Input) {
+        self.node.handle(self.now(), input);
+    }
+
+    fn now(&self) -> Now {
+        (self.config.clock)()
+    }
+
+    fn reach(&self, stage: Stage) {
+        // The main thread may have given up on the start.
+        drop(self.reached.send(stage));
     }
 }
 
-fn broken(error: std::io::Error) -> Fatal {
-    Fatal::new(Reason::RingFailed, error.to_string())
+fn node_config(config: &ControlConfig) -> NodeConfig {
+    let member = config.member.as_ref();
+    NodeConfig {
+        broker: Arc::clone(&config.broker),
+        endpoint: config.endpoint.clone(),
+        shards: config.shards,
+        is_clean: config.is_clean,
+        disk: config.disk,
+        peer_address: member.map(|(_, peer)| peer.advertised.clone()),
+        seeds: member
+            .map(|(keys, _)| keys.seeds.clone())
+            .unwrap_or_default(),
+        seed: config.seed,
+        snapshot_entries: config.snapshot_entries,
+        log_file_bytes: raft_host::limits::LOG_FILE_BYTES,
+        chunk_bytes: cluster::CHUNK_BYTES,
+        stall_fence: config.stall_fence,
+        has_first_user: config.first_user.is_some(),
+    }
 }

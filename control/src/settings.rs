@@ -5,15 +5,20 @@
 //! Invariants: none.
 //! Source: docs/design/metadata.md#raft.
 
+use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use api::error::MetadataError;
 use api::login::CredentialChange;
+use api::metadata::BrokerEndpoint;
 use broker::BrokerConfig;
 use broker::metadata::Image;
+use cluster::joining::{KeyFile, Protection, Rejection};
+use cluster::{OpenError, StartError};
 use model::fatal::Fatal;
+use model::time::Now;
 use model::wire::DecodeError;
 use raft_host::RestoreError;
 
@@ -27,19 +32,40 @@ pub type ImageFn = Arc<dyn Fn(&Arc<Image>) + Send + Sync>;
 /// change.
 pub type FirstUserFn = Arc<dyn Fn(&Image) -> std::io::Result<Vec<CredentialChange>> + Send + Sync>;
 
+/// Binds the peer port for the first invitation, or says why it cannot.
+pub type BindFn = Arc<dyn Fn() -> Result<PeerPort, String> + Send + Sync>;
+
+/// The socket for other brokers.
+#[derive(Debug)]
+pub struct PeerPort {
+    /// The listening socket.
+    pub listener: TcpListener,
+    /// Its address.
+    pub bound: SocketAddr,
+    /// The `host:port` that other brokers are told to connect to.
+    pub advertised: String,
+}
+
 /// Settings of the control core.
-#[derive(Clone)]
 pub struct ControlConfig {
     /// The locked data directory; the metadata log lives in `raft/` below it.
     pub data_dir: PathBuf,
     /// The operator's settings.
     pub broker: Arc<BrokerConfig>,
-    /// Host that clients are told to connect to.
-    pub host: String,
-    /// Port that clients are told to connect to: the one that is really bound.
-    pub port: u16,
-    /// Rack, if configured.
-    pub rack: Option<String>,
+    /// The addresses that clients are told to connect to, with the ports that are really bound.
+    pub endpoint: BrokerEndpoint,
+    /// The cluster's id, from the superblock.
+    pub cluster: [u8; 16],
+    /// The directory's id, from the superblock.
+    pub disk: [u8; 16],
+    /// The key and the port of a broker that has invited or joined.
+    pub member: Option<(KeyFile, PeerPort)>,
+    /// Binds the port of any other broker.
+    pub bind: BindFn,
+    /// The security settings that a new broker must match.
+    pub protection: Protection,
+    /// The clocks of the data cores; leases pass between them and the control core.
+    pub clock: fn() -> Now,
     /// Data cores that will be attached.
     pub shards: u16,
     /// Whether the data cores use io_uring. If not, the control core does not try it either.
@@ -66,8 +92,7 @@ impl std::fmt::Debug for ControlConfig {
         f.debug_struct("ControlConfig")
             .field("data_dir", &self.data_dir)
             .field("broker", &self.broker.broker)
-            .field("host", &self.host)
-            .field("port", &self.port)
+            .field("endpoint", &self.endpoint)
             .field("shards", &self.shards)
             .field("is_clean", &self.is_clean)
             .finish_non_exhaustive()
@@ -109,9 +134,26 @@ pub enum ControlError {
         #[source]
         source: std::io::Error,
     },
-    /// The node did not become leader.
-    #[error("the metadata quorum did not elect this node")]
-    NotElected,
+    /// The disk has no room for the registration; nothing is lost.
+    #[error("{0}")]
+    NoRoom(String),
+    /// The cluster's key cannot be used.
+    #[error("{path}: {why}")]
+    KeyFile {
+        /// The file.
+        path: PathBuf,
+        /// Its fault.
+        why: String,
+    },
+    /// The record of a pending join is damaged.
+    #[error("the file `joining` is damaged: {0}")]
+    JoinFile(#[source] DecodeError),
+    /// The broker may not be a member of the cluster.
+    #[error("{}", .0.why)]
+    Rejected(Rejection),
+    /// The operator asked for a stop before the broker served.
+    #[error("the start was interrupted")]
+    Interrupted,
     /// The broker's registration or the offsets topic was refused.
     #[error("{what} was refused: {source}")]
     Refused {
@@ -130,6 +172,10 @@ pub enum ControlError {
 }
 
 impl ControlError {
+    pub(crate) fn system(what: &'static str, source: std::io::Error) -> Self {
+        Self::System { what, source }
+    }
+
     /// Whether the device had no room for the metadata log; nothing is lost then.
     #[must_use]
     pub fn is_no_room(&self) -> bool {
@@ -138,9 +184,26 @@ impl ControlError {
                 source.kind(),
                 std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded
             ),
-            Self::UnknownFile(_) | Self::Restore(_) | Self::Config(_) | Self::Image(_) => false,
-            Self::System { .. } | Self::NotElected | Self::Refused { .. } => false,
-            Self::Fatal(_) | Self::Ended => false,
+            other => matches!(other, Self::NoRoom(_)),
+        }
+    }
+}
+
+impl From<OpenError> for ControlError {
+    fn from(error: OpenError) -> Self {
+        match error {
+            OpenError::Restore(error) => Self::Restore(error),
+            OpenError::Image(error) => Self::Image(error),
+            OpenError::Config(why) => Self::Config(why),
+        }
+    }
+}
+
+impl From<StartError> for ControlError {
+    fn from(error: StartError) -> Self {
+        match error {
+            StartError::NoRoom(cause) => Self::NoRoom(cause),
+            StartError::Refused { what, source } => Self::Refused { what, source },
         }
     }
 }

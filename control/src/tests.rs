@@ -15,11 +15,14 @@ use api::error::MetadataError;
 use api::metadata::{BrokerEndpoint, ConfigChange, ConfigOp, ConfigResource};
 use broker::metadata::{Change, Image, MetadataCommand, MetadataResult, OFFSETS_TOPIC, TopicSpec};
 use broker::{BrokerConfig, ControlPort, CoreMessage, CorePort, Proposal, Wish};
-use crossbeam_channel::{Receiver, Sender, unbounded};
+use cluster::joining::Protection;
+use crossbeam_channel::{Receiver, Sender, bounded, never, unbounded};
 use model::fatal::{Fatal, Reason};
 use model::ids::{BrokerId, MetaIndex, ShardId, TopicId};
+use model::time::{Instant, Now, Timestamp};
 use raft_host::RestoreError;
 use rustix::fs::{CWD, FileType, Mode, mknodat};
+use rustix::time::{ClockId, clock_gettime};
 use tempfile::TempDir;
 
 use crate::directory::tests::{FULL, STUCK};
@@ -42,8 +45,30 @@ enum Driver {
 struct FakeCore(Sender<CoreMessage>);
 
 impl CorePort for FakeCore {
+    fn try_deliver(&self, message: CoreMessage) -> Option<CoreMessage> {
+        self.0.try_send(message).err().map(|full| full.into_inner())
+    }
+
     fn deliver(&self, message: CoreMessage) {
         self.0.send(message).unwrap();
+    }
+}
+
+fn endpoint(host: &str) -> BrokerEndpoint {
+    BrokerEndpoint {
+        id: BrokerId::new(1),
+        host: host.to_owned(),
+        port: 9092,
+        rack: None,
+        listeners: Vec::new(),
+    }
+}
+
+fn read_now() -> Now {
+    let since_boot = Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap();
+    Now {
+        instant: Instant::ZERO.after(since_boot),
+        wall: Timestamp::from_millis(0),
     }
 }
 
@@ -55,9 +80,13 @@ fn config(driver: Driver, data_dir: &Path, seed: u64) -> ControlConfig {
             offsets_partitions: 4,
             ..BrokerConfig::default()
         }),
-        host: "localhost".to_owned(),
-        port: 9092,
-        rack: None,
+        endpoint: endpoint("localhost"),
+        cluster: [0; 16],
+        disk: [1; 16],
+        member: None,
+        bind: Arc::new(|| Err("no port".to_owned())),
+        protection: Protection::default(),
+        clock: read_now,
         shards: SHARDS,
         is_clean: true,
         has_io_uring: matches!(driver, Driver::IoUring),
@@ -89,8 +118,7 @@ impl World {
     }
 
     fn detached(config: ControlConfig) -> Self {
-        let (handle, image, index) = start(config).unwrap();
-        assert_eq!(image.index(), index);
+        let (handle, image) = start(config, &never()).unwrap();
         let port = handle.port();
         Self {
             handle,
@@ -229,19 +257,13 @@ fn copy(from: &Path) -> TempDir {
 }
 
 fn refusal(config: ControlConfig) -> ControlError {
-    start(config).err().unwrap()
+    start(config, &never()).err().unwrap()
 }
 
 fn a_first_start_registers_the_broker_and_makes_the_offsets_topic(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(config(driver, dir.path(), 1));
-    let endpoint = BrokerEndpoint {
-        id: BrokerId::new(1),
-        host: "localhost".to_owned(),
-        port: 9092,
-        rack: None,
-        listeners: Vec::new(),
-    };
+    let endpoint = endpoint("localhost");
     assert_eq!(world.image.brokers().collect::<Vec<_>>(), [&endpoint]);
     let offsets = world.image.topic_by_name(OFFSETS_TOPIC).unwrap();
     assert!(offsets.is_internal);
@@ -357,9 +379,7 @@ fn many_proposals_at_once_are_all_answered_in_order(driver: Driver) {
                 assert_eq!(result, Ok(MetadataResult::Each(vec![Ok(())])));
                 answered.push(id);
             }
-            CoreMessage::Notice(_) => panic!("a lone broker has no session"),
-            CoreMessage::Quorum { .. } => panic!("nobody asks for the quorum"),
-            CoreMessage::Shutdown => panic!("nobody stops"),
+            other => panic!("{other:?}"),
         }
     }
     assert_eq!(answered, (1..=100).collect::<Vec<_>>());
@@ -371,6 +391,21 @@ fn many_proposals_at_once_are_all_answered_in_order(driver: Driver) {
         assert!(index > last);
         last = index;
     }
+}
+
+fn a_core_that_reads_nothing_delays_no_other_and_later_gets_everything_in_order(driver: Driver) {
+    let dir = tempfile::tempdir().unwrap();
+    let mut world = World::detached(config(driver, dir.path(), 1));
+    let ((stuck, late), (sound, prompt)) = (bounded(1), unbounded());
+    world
+        .handle
+        .attach(vec![Arc::new(FakeCore(stuck)), Arc::new(FakeCore(sound))]);
+    world.cores = vec![late, prompt];
+    let indexes = [1, 2, 3, 4].map(|number| {
+        world.propose(topic(&format!("t{number}"), number));
+        world.apply(1).0.index()
+    });
+    assert_eq!(indexes.map(|_| world.apply(0).0.index()), indexes);
 }
 
 fn a_restart_after_an_orderly_stop_sees_everything(driver: Driver) {
@@ -463,7 +498,7 @@ fn a_damaged_log_stops_the_start(driver: Driver) {
 fn a_port_that_cannot_be_advertised_is_refused_at_start(driver: Driver) {
     let dir = tempfile::tempdir().unwrap();
     let wrong = ControlConfig {
-        host: "h".repeat(5_000),
+        endpoint: endpoint(&"h".repeat(5_000)),
         ..config(driver, dir.path(), 1)
     };
     assert!(matches!(refusal(wrong), ControlError::Refused { .. }));
@@ -632,6 +667,7 @@ on_both_drivers!(
     changes_between_start_and_attach_are_not_lost,
     who_asks_for_the_quorum_before_the_cores_are_attached_is_answered_then,
     many_proposals_at_once_are_all_answered_in_order,
+    a_core_that_reads_nothing_delays_no_other_and_later_gets_everything_in_order,
     a_restart_after_an_orderly_stop_sees_everything,
     a_restart_after_a_kill_sees_everything_that_was_answered,
     snapshots_replace_the_log_and_are_read_back,

@@ -14,6 +14,7 @@ pub mod configuration;
 pub mod coordinator_log;
 pub mod group_members;
 pub mod http_text;
+pub mod joining;
 pub mod jwt;
 pub mod kafka_request;
 pub mod kafka_stream;

@@ -41,6 +41,9 @@ pub(crate) fn reply_to(command: &Command, prng: &mut Prng) -> Option<Reply> {
         Command::Partition(command) => partition_reply(command, prng, fails)?.into(),
         Command::Topic(command) => topic_reply(command, fails).into(),
         Command::Cluster(ClusterCommand::Mirror(_)) => ClusterReply::Mirrored(Ok(())).into(),
+        Command::Cluster(invite @ ClusterCommand::Invite(_)) => {
+            invite.refused(MetadataError::TimedOut).into()
+        }
         Command::Cluster(ClusterCommand::Quorum) => {
             ClusterReply::Quorum(or_metadata(fails, quorum)).into()
         }

@@ -19,6 +19,7 @@ const TARGETS: &[Target] = &[
     ("coordinator_log", rapidmq_fuzz::coordinator_log::run),
     ("group_members", rapidmq_fuzz::group_members::run),
     ("http_text", rapidmq_fuzz::http_text::run),
+    ("joining", rapidmq_fuzz::joining::run),
     ("jwt", rapidmq_fuzz::jwt::run),
     ("kafka_request", rapidmq_fuzz::kafka_request::run),
     ("kafka_stream", rapidmq_fuzz::kafka_stream::run),

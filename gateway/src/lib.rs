@@ -33,6 +33,7 @@ mod grpc;
 mod guard;
 pub mod health;
 mod history;
+mod invitations;
 pub mod kit;
 mod list;
 mod metrics;

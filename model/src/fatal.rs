@@ -19,10 +19,12 @@ pub enum Reason {
     RingFailed,
     /// A data core made no progress for longer than a device may stall.
     CoreStuck,
+    /// The cluster does not accept this process or its data directory.
+    Expelled,
 }
 
 impl Reason {
-    /// Exit code of the process for this reason (70 to 74).
+    /// Exit code of the process for this reason (70 to 75).
     #[must_use]
     pub const fn exit_code(self) -> u8 {
         match self {
@@ -31,6 +33,7 @@ impl Reason {
             Self::InvariantBroken => 72,
             Self::RingFailed => 73,
             Self::CoreStuck => 74,
+            Self::Expelled => 75,
         }
     }
 }

@@ -13,13 +13,13 @@ use api::audit::AuditEvent;
 use api::session::Parcel;
 use broker::handover::Handover;
 use broker::{CoreMessage, CorePort};
-use crossbeam_channel::{Receiver, Sender};
+use crossbeam_channel::{Receiver, Sender, TrySendError};
 use model::ids::ConnectionId;
 use storage::{FileKey, IoId, IoOutcome};
 
 use crate::waker::Waker;
 
-/// Mailbox capacity. The control core and the file thread block when it is full.
+/// Mailbox capacity. The file thread blocks when it is full.
 const LETTERS_MAX: usize = 1024;
 
 /// One message.
@@ -88,6 +88,15 @@ impl CorePort for MailSlot {
     fn try_hand_over(&self, handover: Handover) {
         if self.letters.try_send(Letter::Link(handover)).is_ok() {
             self.waker.wake();
+        }
+    }
+
+    fn try_deliver(&self, message: CoreMessage) -> Option<CoreMessage> {
+        let sent = self.letters.try_send(Letter::Control(message));
+        self.waker.wake();
+        match sent {
+            Err(TrySendError::Full(Letter::Control(message))) => Some(message),
+            Ok(()) | Err(_) => None,
         }
     }
 

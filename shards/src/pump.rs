@@ -488,7 +488,10 @@ impl<M: Machine> Pump<M> {
         match &message {
             CoreMessage::Delta { image, .. } => self.router.replace_image(Arc::clone(image)),
             CoreMessage::Shutdown => self.begin_stop()?,
-            CoreMessage::Proposed { .. } | CoreMessage::Quorum { .. } | CoreMessage::Notice(_) => {}
+            CoreMessage::Proposed { .. }
+            | CoreMessage::Invited { .. }
+            | CoreMessage::Quorum { .. }
+            | CoreMessage::Notice(_) => {}
         }
         self.machine.handle(self.now, Input::Control(message))
     }

@@ -395,7 +395,7 @@ impl World {
         let broker::Proposal { shard, id, wish } = proposal;
         let command = match wish {
             broker::Wish::Change(command) => command,
-            broker::Wish::Report(_) => return,
+            broker::Wish::Report(_) | broker::Wish::Invite(_) => return,
             broker::Wish::Quorum => {
                 let view = self.control.quorum(self.config.broker);
                 let message = CoreMessage::Quorum { id, view };

@@ -88,7 +88,7 @@ impl Advertiser {
         Ok(Advertised { host, port, why })
     }
 
-    fn find_locally(&self, bound: IpAddr) -> (String, String) {
+    pub(super) fn find_locally(&self, bound: IpAddr) -> (String, String) {
         let (own, why) = find(bound, &routes(), source_towards);
         let hosts = read_to_string("/etc/hosts").unwrap_or_default();
         // A pod gets a new address whenever it is replaced, but keeps its name.

@@ -6,7 +6,7 @@
 //! because it decides which core owns a partition.
 //! Source: docs/design/metadata.md#identities, docs/design/storage.md#layout, docs/design/recovery.md#steps (step 1).
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use model::ids::BrokerId;
 use model::limits::BLOCK_BYTES;
@@ -100,6 +100,14 @@ pub(super) struct Directory {
     superblock: Superblock,
 }
 
+/// The ids in a superblock.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Identity {
+    pub(super) disk: [u8; 16],
+    pub(super) cluster: [u8; 16],
+    pub(super) broker: BrokerId,
+}
+
 /// The contents of a slot.
 #[derive(Debug)]
 enum Slot {
@@ -119,52 +127,61 @@ impl Directory {
     /// # Errors
     /// See [`DirectoryError`].
     pub(super) fn open_or_format(config: &ServeConfig) -> Result<Self, DirectoryError> {
-        let mut disk = FsDisk::new(&config.data_dir);
+        Self::open_or_format_as(config, None)
+    }
+
+    /// As [`Self::open_or_format`], with the ids that a cluster has `given`.
+    ///
+    /// # Errors
+    /// See [`DirectoryError`].
+    pub(super) fn open_or_format_as(
+        config: &ServeConfig,
+        given: Option<Identity>,
+    ) -> Result<Self, DirectoryError> {
         let path = &config.data_dir;
-        let io = |source| DirectoryError::Io {
+        let superblock = read_superblock(path)?.map_or_else(|| new_superblock(config, given), Ok);
+        let superblock = superblock.map_err(|source| DirectoryError::System {
             path: path.clone(),
             source,
-        };
-        let slots = [
-            read_slot(&disk, SUPERBLOCK_A).map_err(io)?,
-            read_slot(&disk, SUPERBLOCK_B).map_err(io)?,
-        ];
-        let has_data = has_data(&disk).map_err(io)?;
-        let superblock = match newest(slots) {
-            Ok(Some(superblock)) => superblock,
-            Err((_, source @ FormatError::NewerVersion { .. })) => {
-                let path = path.clone();
-                return Err(DirectoryError::Newer { path, source });
-            }
-            Ok(None) if has_data => {
-                let what = "it holds data but no superblock".to_owned();
-                return Err(DirectoryError::Damaged {
-                    path: path.clone(),
-                    what,
-                });
-            }
-            Err((file, error)) if has_data => {
-                return Err(DirectoryError::Damaged {
-                    path: path.clone(),
-                    what: format!("{file}: {error}"),
-                });
-            }
-            // New, or an earlier start was cut short before it had anything to lose.
-            Ok(None) | Err(_) => {
-                new_superblock(config).map_err(|source| DirectoryError::System {
-                    path: path.clone(),
-                    source,
-                })?
-            }
-        };
+        })?;
         check(config, &superblock)?;
+        let mut disk = FsDisk::new(path);
         for slot in [SUPERBLOCK_A, SUPERBLOCK_B] {
-            ensure_slot(&mut disk, slot, &superblock).map_err(io)?;
+            ensure_slot(&mut disk, slot, &superblock).map_err(|source| DirectoryError::Io {
+                path: path.clone(),
+                source,
+            })?;
         }
         Ok(Self {
             path: path.clone(),
             superblock,
         })
+    }
+
+    /// The cluster that the directory belongs to, if it is formatted. Changes nothing.
+    ///
+    /// # Errors
+    /// See [`DirectoryError`].
+    pub(super) fn cluster_of(config: &ServeConfig) -> Result<Option<[u8; 16]>, DirectoryError> {
+        Ok(read_superblock(&config.data_dir)?.map(|superblock| superblock.cluster))
+    }
+
+    pub(super) fn has_metadata(path: &Path) -> bool {
+        path.join(METADATA_LOG).is_dir()
+    }
+
+    pub(super) fn identity(&self) -> Identity {
+        let Superblock {
+            disk,
+            cluster,
+            broker,
+            ..
+        } = self.superblock;
+        Identity {
+            disk,
+            cluster,
+            broker,
+        }
     }
 
     /// Refuses partitions without a metadata log: a new one would forget every topic.
@@ -173,7 +190,7 @@ impl Directory {
     /// There are partitions, and the metadata log is gone.
     pub(super) fn expect_metadata(&self, recovered: &[Recovered]) -> Result<(), DirectoryError> {
         let partitions: usize = recovered.iter().map(|core| core.logs.len()).sum();
-        if partitions == 0 || self.path.join(METADATA_LOG).is_dir() {
+        if partitions == 0 || Self::has_metadata(&self.path) {
             return Ok(());
         }
         Err(DirectoryError::MetadataMissing {
@@ -190,6 +207,34 @@ impl Directory {
     /// The cluster id as clients see it.
     pub(super) fn cluster_id(&self) -> String {
         model::ids::uuid_text(&self.superblock.cluster)
+    }
+}
+
+fn read_superblock(path: &Path) -> Result<Option<Superblock>, DirectoryError> {
+    let disk = FsDisk::new(path);
+    let io = |source| DirectoryError::Io {
+        path: path.to_owned(),
+        source,
+    };
+    let damaged = |what| DirectoryError::Damaged {
+        path: path.to_owned(),
+        what,
+    };
+    let slots = [
+        read_slot(&disk, SUPERBLOCK_A).map_err(io)?,
+        read_slot(&disk, SUPERBLOCK_B).map_err(io)?,
+    ];
+    let has_data = has_data(&disk).map_err(io)?;
+    match newest(slots) {
+        Ok(Some(superblock)) => Ok(Some(superblock)),
+        Err((_, source @ FormatError::NewerVersion { .. })) => Err(DirectoryError::Newer {
+            path: path.to_owned(),
+            source,
+        }),
+        Ok(None) if has_data => Err(damaged("it holds data but no superblock".to_owned())),
+        Err((file, error)) if has_data => Err(damaged(format!("{file}: {error}"))),
+        // New, or an earlier start was cut short before it had anything to lose.
+        Ok(None) | Err(_) => Ok(None),
     }
 }
 
@@ -234,16 +279,28 @@ fn has_data(disk: &FsDisk) -> Result<bool, IoError> {
     }))
 }
 
-fn new_superblock(config: &ServeConfig) -> std::io::Result<Superblock> {
+fn new_superblock(config: &ServeConfig, given: Option<Identity>) -> std::io::Result<Superblock> {
     let machine = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let machine = u16::try_from(machine).unwrap_or(u16::MAX);
     let chosen = [config.cores, config.cores_if_new, machine];
     let shards = chosen.into_iter().find(|cores| *cores > 0).unwrap_or(1);
+    let Identity {
+        disk,
+        cluster,
+        broker,
+    } = match given {
+        Some(given) => given,
+        None => Identity {
+            disk: identity::random16()?,
+            cluster: identity::random16()?,
+            broker: config.broker.broker,
+        },
+    };
     Ok(Superblock {
         sequence: 1,
-        disk: identity::random16()?,
-        cluster: identity::random16()?,
-        broker: config.broker.broker,
+        disk,
+        cluster,
+        broker,
         shards,
         created_ms: shards::read_wall().as_millis(),
     })
@@ -251,8 +308,7 @@ fn new_superblock(config: &ServeConfig) -> std::io::Result<Superblock> {
 
 fn check(config: &ServeConfig, superblock: &Superblock) -> Result<(), DirectoryError> {
     let path = || config.data_dir.clone();
-    let configured = config.broker.broker;
-    if superblock.broker != configured {
+    if let Some(configured) = config.broker_id.filter(|id| *id != superblock.broker) {
         let found = superblock.broker;
         return Err(DirectoryError::OtherBroker {
             path: path(),

@@ -10,6 +10,9 @@ use rustix::process::{Resource, getrlimit};
 
 use crate::logging;
 
+/// The remedy for a broker that its cluster does not accept.
+pub(crate) const EXPELLED: &str = "run each broker once, from its own current directory; docs/cluster.md says how to replace a disk";
+
 /// Logs `fatal` and ends the process at once. The bytes on disk decide at the next start (A10).
 pub(super) fn end_process(fatal: &Fatal) {
     let fix = remedy(fatal.reason, getrlimit(Resource::Fsize).current);
@@ -32,6 +35,7 @@ fn remedy(reason: Reason, file_size_limit: Option<u64>) -> String {
         (Reason::DiskWriteFailed | Reason::RaftStorageFailed | Reason::CoreStuck, _) => {
             DEVICE.to_owned()
         }
+        (Reason::Expelled, _) => EXPELLED.to_owned(),
         _ => "start again, and report this line as a bug".to_owned(),
     }
 }

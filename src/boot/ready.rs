@@ -7,11 +7,11 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
+use super::Serving;
 use super::listeners::Bound;
 
 /// The ready file cannot be written.
@@ -63,25 +63,11 @@ impl ReadyFile {
         })
     }
 
-    /// Publishes the Kafka address and the optional HTTP address.
+    /// Publishes the text of [`describe`].
     ///
     /// # Errors
     /// The file system refuses.
-    pub(super) fn publish(
-        &mut self,
-        kafka: SocketAddr,
-        http: Option<SocketAddr>,
-        listeners: &[Bound],
-    ) -> Result<(), ReadyError> {
-        let mut text = json!({ "kafka": kafka.to_string(), "pid": std::process::id() });
-        if let (Some(text), Some(http)) = (text.as_object_mut(), http) {
-            text.insert("http".to_owned(), json!(http.to_string()));
-        }
-        if listeners.len() > 1 {
-            for Bound { listener, .. } in listeners {
-                text["listeners"][&listener.name] = json!(listener.address.to_string());
-            }
-        }
+    pub(super) fn publish(&mut self, text: &Value) -> Result<(), ReadyError> {
         let written = self.file.write_all(format!("{text}\n").as_bytes());
         let published = written
             .and_then(|()| self.file.sync_all())
@@ -91,6 +77,27 @@ impl ReadyFile {
             source,
         })
     }
+}
+
+/// The broker's ids and bound addresses.
+pub(super) fn describe(serving: &Serving) -> Value {
+    let mut text = json!({
+        "kafka": serving.kafka.to_string(),
+        "pid": std::process::id(),
+        "broker": serving.identity.broker.get(),
+        "cluster": model::ids::uuid_text(&serving.identity.cluster),
+    });
+    for (name, address) in [("http", serving.http), ("peer", serving.peer)] {
+        if let Some(address) = address {
+            text[name] = json!(address.to_string());
+        }
+    }
+    if serving.listeners.len() > 1 {
+        for Bound { listener, .. } in &serving.listeners {
+            text["listeners"][&listener.name] = json!(listener.address.to_string());
+        }
+    }
+    text
 }
 
 impl Drop for ReadyFile {

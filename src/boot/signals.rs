@@ -83,6 +83,11 @@ impl StopSignals {
         Ok(Self { asked })
     }
 
+    /// Has a message once a signal has asked for a stop.
+    pub(super) fn asked(&self) -> &Receiver<()> {
+        &self.asked
+    }
+
     /// Waits for a signal that asks for a stop.
     pub(super) fn wait(&self) {
         // The thread never ends, so that there is no other outcome.

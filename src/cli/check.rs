@@ -38,13 +38,18 @@ pub(crate) struct Check {
 /// The directory is in use, is not a data directory, or is damaged.
 pub(crate) fn run(args: &Check) -> Result<(), Failure> {
     let disk = shards::open_for_check(&args.data_dir).map_err(|error| refusal(args, &error))?;
-    if !is_ours(&disk).unwrap_or(true) {
+    let is_formatted = is_ours(&disk).unwrap_or(true);
+    if !is_formatted && !args.data_dir.join(control::JOIN_FILE).exists() {
         let what = format!("{} is not a data directory", args.data_dir.display());
         return Err(Failure::new(Kind::NotFound, what)
             .why("no broker ever used it")
             .fix(NAME_IT));
     }
-    let mut report = check(&disk);
+    let mut report = if is_formatted {
+        check(&disk)
+    } else {
+        CheckReport::default()
+    };
     add_metadata(&args.data_dir, &mut report);
     output::read_or_not(print(args, &report))?;
     match report.verdict() {
@@ -77,14 +82,16 @@ fn refusal(args: &Check, error: &LockError) -> Failure {
 
 /// The metadata log is the control core's; without it the records of all partitions have no names.
 fn add_metadata(data_dir: &Path, report: &mut CheckReport) {
-    let Some(findings) = control::check(data_dir) else {
-        if report.batches > 0 {
-            let what = "the metadata log is missing, and there are records";
-            report.push(Finding::new(Severity::Damage, "raft", what));
-        }
-        return;
-    };
-    for finding in findings {
+    let log = control::check(data_dir);
+    if log.is_none() && report.batches > 0 {
+        let what = "the metadata log is missing, and there are records";
+        report.push(Finding::new(Severity::Damage, "raft", what));
+    }
+    for finding in log
+        .into_iter()
+        .flatten()
+        .chain(control::check_membership(data_dir))
+    {
         let severity = match finding.severity {
             MetadataSeverity::Repairable => Severity::Repairable,
             MetadataSeverity::Damage => Severity::Damage,

@@ -10,6 +10,7 @@ mod encryption;
 mod http;
 mod listeners;
 mod logins;
+mod peers;
 #[cfg(test)]
 mod tests;
 
@@ -58,6 +59,18 @@ struct BrokerFlags {
     /// Address that clients are told to connect to.
     #[arg(long, value_name = "HOST:PORT")]
     kafka_advertise: Option<String>,
+    /// Join a cluster with a token of `rapidmq cluster invite`; ignored once this broker is a member.
+    #[arg(long, env = "RAPIDMQ_JOIN", hide_env_values = true, value_name = "TOKEN", value_parser = peers::conceal)]
+    join: Option<api::Secret>,
+    /// Id of this broker. With --join it replaces the broker of that id, whose disk was lost.
+    #[arg(long, value_name = "N")]
+    broker_id: Option<String>,
+    /// Address and port for other brokers; the Kafka listener's host with port 9393 by default.
+    #[arg(long, value_name = "HOST:PORT")]
+    peer_listen: Option<String>,
+    /// Address that other brokers are told to connect to.
+    #[arg(long, value_name = "HOST:PORT")]
+    peer_advertise: Option<String>,
     /// Enable TLS with broker.pem in this folder, as `rapidmq certs dev` writes it.
     #[arg(long, value_name = "DIR", conflicts_with = "tls_certificate")]
     tls: Option<String>,
@@ -100,6 +113,9 @@ impl BrokerFlags {
             ("data-dir", &self.data_dir),
             ("kafka-listen", &self.kafka_listen),
             ("kafka-advertise", &self.kafka_advertise),
+            ("broker-id", &self.broker_id),
+            ("peer-listen", &self.peer_listen),
+            ("peer-advertise", &self.peer_advertise),
             ("insecure", &self.insecure.then(|| "true".to_owned())),
             ("tls.certificate", &in_folder),
             ("tls.certificate", &self.tls_certificate),
@@ -134,7 +150,9 @@ pub(crate) fn serve(args: &Serve) -> Result<(), Failure> {
     }
     settings.read_environment(std::env::vars_os())?;
     args.flags.apply(&mut settings)?;
-    run_with_banner(&load(&settings)?, &settings, None)
+    let mut config = load(&settings)?;
+    config.join = peers::token(args.flags.join.as_ref())?;
+    run_with_banner(&config, &settings, None)
 }
 
 /// Runs `dev`: as `serve`, with settings that suit one developer on one machine.
@@ -154,6 +172,7 @@ pub(crate) fn dev(args: &Dev) -> Result<(), Failure> {
     settings.read_environment(std::env::vars_os())?;
     args.flags.apply(&mut settings)?;
     let mut config = load(&settings)?;
+    config.join = peers::token(args.flags.join.as_ref())?;
     http::suit_a_developer(&mut config, &settings);
     if settings.origin("cores") == Origin::Default {
         config.cores_if_new = 1;
@@ -255,6 +274,9 @@ fn serve_config(settings: &Settings) -> Result<ServeConfig, Failure> {
     let bytes = |name| usize::try_from(settings.number(name)).unwrap_or(usize::MAX);
     let config = ServeConfig {
         data_dir: data_dir(settings)?,
+        broker_id: (settings.origin("broker-id") != Origin::Default)
+            .then(|| BrokerId::new(settings.small("broker-id"))),
+        peer: peers::config(settings, &listeners)?,
         login: listeners.iter().any(|one| one.login.has_sasl()),
         http: http::config(settings)?,
         discovery: discovery(settings)?,

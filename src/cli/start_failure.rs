@@ -8,6 +8,7 @@
 use std::path::Path;
 
 use control::ControlError;
+use model::fatal::Reason;
 use raft_host::RestoreError;
 use rustix::io::Errno;
 use shards::disk::LockError;
@@ -18,7 +19,7 @@ use super::failure::{Failure, Kind};
 use super::remedy::{self, Remedy, errno};
 use crate::boot::directory::DirectoryError;
 use crate::boot::recovery::RecoveryError;
-use crate::boot::{BootError, ReadyError, driver};
+use crate::boot::{BootError, EXPELLED, ReadyError, driver};
 
 #[cfg(test)]
 mod tests;
@@ -38,7 +39,13 @@ const DOCTOR: Remedy = (
 
 /// The failure to show for `error`, which a start in `data_dir` ended with.
 pub(super) fn of(error: &BootError, data_dir: &Path) -> Failure {
-    let (kind, fix) = remedy(error);
+    let (kind, fix) = match error {
+        BootError::Control(ControlError::Rejected(rejection)) if rejection.is_temporary => {
+            (Kind::Unavailable, &*rejection.fix)
+        }
+        BootError::Control(ControlError::Rejected(rejection)) => (Kind::Failed, &*rejection.fix),
+        _ => remedy(error),
+    };
     let what = match error {
         BootError::StopTimedOut => "the broker did not stop in order",
         _ => "the broker did not start",
@@ -64,6 +71,11 @@ fn remedy(error: &BootError) -> Remedy {
             Kind::Unavailable,
             "stop the process that has this port (`ss -ltnp` names it), choose another with --http-listen HOST:PORT (port 0 \
              takes a free one), or do without: --http-listen off",
+        ),
+        BootError::Peer(_) => (
+            Kind::Unavailable,
+            "stop the process that has this port (`ss -ltnp` names it), or choose another address of this machine with \
+             --peer-listen HOST:PORT",
         ),
         BootError::Machine(lack) => machine(lack),
         BootError::Ready(refused) => ready_file(refused),
@@ -167,18 +179,31 @@ fn metadata(cause: &ControlError) -> Remedy {
             Kind::Failed,
             "{dir}/raft comes from another broker or cluster: put back the one that belongs to this directory",
         ),
+        ControlError::NoRoom(_) => {
+            remedy::of(&std::io::Error::from(Errno::NOSPC)).unwrap_or(DOCTOR)
+        }
+        ControlError::KeyFile { .. } => (
+            Kind::Failed,
+            "run chmod 600 on it; if it is damaged or lost, first copy it from another broker of this cluster",
+        ),
+        ControlError::JoinFile(_) => (
+            Kind::Failed,
+            "empty {dir}, and start with --join and a new token",
+        ),
         ControlError::UnknownFile(_) => (
             Kind::Failed,
             "move this file away: the directory is only for the broker's own files",
         ),
         ControlError::Restore(_) | ControlError::Image(_) | ControlError::Config(_) => RESTORE,
+        ControlError::Fatal(fatal) if fatal.reason == Reason::Expelled => (Kind::Failed, EXPELLED),
         ControlError::Fatal(_) => (
             Kind::Failed,
             "`dmesg` says whether the device fails, `rapidmq check {dir}` whether data are damaged",
         ),
         ControlError::Io { .. }
         | ControlError::System { .. }
-        | ControlError::NotElected
+        | ControlError::Rejected(_)
+        | ControlError::Interrupted
         | ControlError::Refused { .. }
         | ControlError::Ended => DOCTOR,
     }

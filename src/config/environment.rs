@@ -20,6 +20,7 @@ const OTHERS: &[&str] = &[
     "CONTEXT",
     "HTTP",
     "IDENTITY",
+    "JOIN",
     "LOG",
     "PASSWORD_FILE",
     "USER",

@@ -59,7 +59,7 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::Number(0, 1_000_000),
         "1",
         Some("node.id"),
-        "Number of this broker; must stay the same.",
+        "Id of this broker. If it is not set, a used directory keeps its id, and a broker that joins gets the next free one.",
     ),
     key(
         "kafka-listen",
@@ -75,6 +75,28 @@ pub(crate) const KEYS: &[Key] = &[
         Some("advertised.listeners"),
         "Address that clients are told to connect to; without it the listen address, or an address of this machine if that \
          is every interface. Without a port, or with port 0, it has the listener's.",
+    ),
+    key(
+        "peer-listen",
+        ValueKind::Address,
+        "",
+        None,
+        "Address and port for other brokers, opened once this broker invites or joins. The default is the address of the first \
+         Kafka listener with port 9393, or with a free port if that listener has port 0.",
+    ),
+    key(
+        "peer-advertise",
+        ValueKind::Advertised,
+        "",
+        None,
+        "Address that other brokers are told to connect to; without it the listen address, or an address of this machine.",
+    ),
+    key(
+        "peer-allow-open",
+        ValueKind::Switch,
+        "false",
+        None,
+        "Let a member of a cluster start without logins although it required them before. This opens the cluster's data.",
     ),
     key(
         "advertise.source",

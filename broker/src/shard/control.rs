@@ -26,6 +26,7 @@ impl Shard {
                 self.report_applied(index);
             }
             CoreMessage::Proposed { id, result } => self.handle_proposed(now, id, result),
+            CoreMessage::Invited { id, result } => self.handle_invited(id, result),
             CoreMessage::Quorum { id, view } => self.handle_quorum(id, view),
             CoreMessage::Notice(notice) => self.handle_notice(now, notice),
             CoreMessage::Shutdown => self.handle_shutdown(now),

@@ -11,6 +11,7 @@ use std::time::Duration;
 use api::acl::Acl;
 use api::cluster::QuorumView;
 use api::error::MetadataError;
+use api::invitation::Invited;
 use api::metadata::{NewTopic, TopicFilter, TopicKey};
 use api::replication::{Elected, UncleanPlan};
 use api::token::TokenReply;
@@ -55,6 +56,7 @@ pub(super) enum Pending {
     Quotas(Origin, Vec<Planned<()>>),
     Users(Origin, Vec<Planned<()>>),
     Mirror(Origin),
+    Invitation(Origin),
     /// A client looks for the coordinator of a transaction.
     TransactionsTopic(Origin),
     /// With the answer that is given once the change is committed.
@@ -122,6 +124,11 @@ impl Shard {
         self.wish(now, Wish::Quorum, Pending::Quorum(origin));
     }
 
+    /// Asks the control core for an invitation.
+    pub(super) fn invite(&mut self, now: Now, origin: Origin, ttl: Duration) {
+        self.wish(now, Wish::Invite(ttl), Pending::Invitation(origin));
+    }
+
     fn wish(&mut self, now: Now, wish: Wish, pending: Pending) -> bool {
         debug_assert_eq!(
             matches!(wish, Wish::Quorum),
@@ -176,6 +183,21 @@ impl Shard {
         }
     }
 
+    pub(super) fn handle_invited(&mut self, id: u64, result: Invited) {
+        // Gone if it expired before.
+        let Some((pending, timer)) = self.proposals.pending.remove(&id) else {
+            return;
+        };
+        self.deadlines.cancel(timer);
+        assert!(
+            matches!(pending, Pending::Invitation(_)),
+            "a token goes only to the client that asked for it"
+        );
+        if let Pending::Invitation(origin) = pending {
+            self.reply(origin, ClusterReply::Invited(result));
+        }
+    }
+
     pub(super) fn handle_quorum(&mut self, id: u64, view: QuorumView) {
         let Some(pending) = self.take_pending(id) else {
             return;
@@ -226,6 +248,7 @@ impl Shard {
             Pending::Quorum(_)
             | Pending::Token(..)
             | Pending::Mirror(_)
+            | Pending::Invitation(_)
             | Pending::AclsDeleted(..)
             | Pending::AuditHead => 1,
             Pending::Electing(_, Electing::Preferred(outcomes)) => outcomes.len(),
@@ -295,10 +318,8 @@ impl Shard {
             }
             Pending::AuditHead => {}
             Pending::Mirror(origin) => self.reply(origin, ClusterReply::Mirrored(outcome())),
-            Pending::Quorum(origin) => {
-                let error = outcome().err().unwrap_or(MetadataError::TimedOut);
-                self.reply(origin, ClusterReply::Quorum(Err(error)));
-            }
+            Pending::Quorum(origin) => self.reply(origin, ClusterReply::Quorum(failed(outcome()))),
+            Pending::Invitation(to) => self.reply(to, ClusterReply::Invited(failed(outcome()))),
             Pending::Quotas(origin, planned) => {
                 self.reply(origin, QuotaReply::Altered(results(planned, outcome)))
             }
@@ -317,6 +338,12 @@ impl Shard {
         let view = metadata_view(&self.image, &self.config.broker, filter);
         self.reply(origin, TopicReply::Described(view));
     }
+}
+
+/// The error of a request whose success arrives in a message of its own.
+fn failed<T, E: From<MetadataError>>(outcome: Planned<()>) -> Result<T, E> {
+    debug_assert!(outcome.is_err(), "only a failure comes as an element");
+    Err(outcome.err().unwrap_or(MetadataError::TimedOut).into())
 }
 
 /// The result of each element: its refusal, or the outcome of its proposal.

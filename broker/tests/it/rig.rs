@@ -364,7 +364,7 @@ impl Rig {
         let id = proposal.id;
         let command = match &proposal.wish {
             Wish::Change(command) => command,
-            Wish::Report(_) => return,
+            Wish::Report(_) | Wish::Invite(_) => return,
             Wish::Quorum => {
                 let view = quorum_view();
                 return self.feed(Input::Control(CoreMessage::Quorum { id, view }));

@@ -92,6 +92,9 @@ impl Node {
     pub(super) fn handle_wish(&mut self, Proposal { shard, id, wish }: Proposal) {
         match wish {
             Wish::Change(command) => self.propose(Asker::Core(shard, id), &command),
+            Wish::Invite(_) => {
+                model::invariant!("the shell takes invitations, because it holds the key")
+            }
             Wish::Quorum => self.cores.answer(
                 shard,
                 CoreMessage::Quorum {

@@ -21,7 +21,7 @@ use crate::security::{acls, audit, roles, tokens, users};
 use crate::topics::CHANGE;
 use crate::{
     alerts, backups, benchmarks, broker, changes, configs, doctor, events, groups, history,
-    openapi, records, security, topics,
+    invitations, openapi, records, security, topics,
 };
 
 type Answering = Pin<Box<dyn Future<Output = Result<Answer, Problem>>>>;
@@ -116,6 +116,7 @@ pub(super) const ROUTES: &[Route] = &[
     route!(POST "/v1/sinks/{}/test" ALTER_CLUSTER &[], alerts::try_sink, "TEST_SINK"),
     route!(GET "/v1/doctor" SEE_CLUSTER &[], doctor::look),
     route!(POST "/v1/doctor/bundle" ALTER_CLUSTER &[], doctor::bundle, "EXPORT_BUNDLE"),
+    route!(POST "/v1/cluster/invitations" ALTER_CLUSTER &[], invitations::create),
     route!(POST "/v1/backups" ALTER_CLUSTER &[], backups::begin, "BEGIN_BACKUP"),
     route!(GET "/v1/backups/{}/topics/{}" BACK_UP_TOPIC backups::READ, backups::read),
     route!(POST "/v1/backups/{}/end" ALTER_CLUSTER &[], backups::end, "END_BACKUP"),

@@ -10,13 +10,14 @@ fn exit_codes_are_distinct_and_at_least_seventy() {
         Reason::InvariantBroken,
         Reason::RingFailed,
         Reason::CoreStuck,
+        Reason::Expelled,
     ]
     .map(Reason::exit_code)
     .to_vec();
     assert!(codes.iter().all(|code| *code >= 70));
     codes.sort_unstable();
     codes.dedup();
-    assert_eq!(codes.len(), 5);
+    assert_eq!(codes.len(), 6);
 }
 
 #[test]

@@ -319,7 +319,10 @@ impl shards::Machine for EchoMachine {
             }
             Input::Control(CoreMessage::Shutdown) => self.outputs.push_back(Output::Stopped),
             Input::Control(
-                CoreMessage::Proposed { .. } | CoreMessage::Quorum { .. } | CoreMessage::Notice(_),
+                CoreMessage::Proposed { .. }
+                | CoreMessage::Invited { .. }
+                | CoreMessage::Quorum { .. }
+                | CoreMessage::Notice(_),
             )
             | Input::Answered { .. }
             | Input::Timeout

@@ -37,7 +37,7 @@ fn the_number_of_cores_and_the_broker_are_fixed() {
         })
     ));
     let mut broker = config(dir.path(), 3);
-    broker.broker.broker = model::ids::BrokerId::new(9);
+    broker.broker_id = Some(model::ids::BrokerId::new(9));
     let other = Directory::open_or_format(&broker);
     assert!(matches!(other, Err(DirectoryError::OtherBroker { .. })));
 }

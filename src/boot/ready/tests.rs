@@ -1,6 +1,6 @@
 //! The life of a ready file.
 
-use std::net::SocketAddr;
+use serde_json::json;
 
 use super::ReadyFile;
 
@@ -12,7 +12,7 @@ fn it_appears_whole_and_goes_with_the_broker() {
     let mut ready = ReadyFile::prepare(&path).unwrap();
     assert!(!path.exists());
     ready
-        .publish(SocketAddr::from(([127, 0, 0, 1], 9)), None, &[])
+        .publish(&json!({ "kafka": "127.0.0.1:9", "pid": 1 }))
         .unwrap();
     let text = std::fs::read_to_string(&path).unwrap();
     assert!(

@@ -25,7 +25,7 @@ const ARROWS: &[(&str, &str, &[&str])] = &[
     (
         "control",
         "control",
-        &["broker", "raft-host", "storage", "tls", "api", "model"],
+        &["broker", "cluster", "raft-host", "tls", "api", "model"],
     ),
     ("tls", "tls", &["api", "model"]),
     ("mover", "mover", &["crypto", "model", "storage"]),

@@ -23,6 +23,17 @@ use crate::metadata::acls::Decision;
 pub(super) fn cluster(judge: &mut Judge<'_>, command: &ClusterCommand) -> Ruling {
     match command {
         ClusterCommand::Quorum => needs(judge, Describe, Cluster),
+        // A broker that joins receives all data, so this is as strong as creating an administrator.
+        ClusterCommand::Invite(ttl) => {
+            require_current_password(judge)?;
+            let change = (
+                "INVITE_BROKER",
+                Cluster.to_string(),
+                format!("ttl={}s", ttl.as_secs()),
+            );
+            judge.require_changes(Alter, [change].into_iter())?;
+            Ok(Review::None)
+        }
         ClusterCommand::Telemetry(_) => Ok(Review::None),
         ClusterCommand::Mirror(_) => broker_only(judge),
         ClusterCommand::Pulse => needs(judge, Describe, Cluster),

@@ -1,0 +1,86 @@
+//! The peer listener's address, and the security settings that brokers compare.
+//!
+//! Owns: [`PeerConfig`] and the binding of its port.
+//! Never: accepts a connection; the control core does.
+//! Invariants: a broker that has neither invited nor joined binds no peer port.
+//! Source: docs/cluster.md#addresses.
+
+use std::net::{SocketAddr, TcpListener};
+
+use api::access::ANONYMOUS;
+use cluster::joining::Protection;
+use control::PeerPort;
+use shards::ListenError;
+
+use super::ServeConfig;
+use super::advertise::Advertiser;
+use super::listeners::Listener;
+use crate::config::Endpoint;
+
+/// The peer port unless one is configured.
+pub(crate) const PORT: u16 = 9393;
+
+/// The settings of the peer listener.
+#[derive(Clone, Debug)]
+pub(crate) struct PeerConfig {
+    /// Port zero lets the system choose.
+    pub(crate) address: SocketAddr,
+    /// The advertised address; an address of the listener if `None`.
+    pub(crate) advertise: Option<Endpoint>,
+    /// `peer-allow-open`: a member may start without the logins that it required before.
+    pub(crate) allows_open: bool,
+}
+
+impl Default for PeerConfig {
+    fn default() -> Self {
+        Self {
+            address: SocketAddr::from(([127, 0, 0, 1], PORT)),
+            advertise: None,
+            allows_open: false,
+        }
+    }
+}
+
+/// Binds the peer port. In place of port 0 it first tries `last`, which the other brokers know.
+///
+/// # Errors
+/// The address cannot be had.
+pub(super) fn bind(config: &ServeConfig, last: Option<u16>) -> Result<PeerPort, ListenError> {
+    let address = config.peer.address;
+    let refused = |source| ListenError { address, source };
+    let again = last
+        .filter(|_| address.port() == 0)
+        .and_then(|port| TcpListener::bind((address.ip(), port)).ok());
+    let listener = again
+        .map_or_else(|| TcpListener::bind(address), Ok)
+        .map_err(refused)?;
+    let bound = listener.local_addr().map_err(refused)?;
+    let advertise = config.peer.advertise.clone().unwrap_or_else(|| Endpoint {
+        host: match bound.ip().is_unspecified() {
+            true => Advertiser::new(config.discovery).find_locally(bound.ip()).0,
+            false => bound.ip().to_canonical().to_string(),
+        },
+        port: None,
+    });
+    let port = advertise
+        .port
+        .filter(|port| *port != 0)
+        .or(Some(bound.port()));
+    Ok(PeerPort {
+        listener,
+        bound,
+        advertised: Endpoint { port, ..advertise }.to_string(),
+    })
+}
+
+pub(super) fn protection(config: &ServeConfig) -> Protection {
+    let access = &config.broker.access;
+    let is_private = |one: &Listener| one.has_tls || one.address.ip().to_canonical().is_loopback();
+    Protection {
+        has_logins: access.is_enforced,
+        is_permissive: !access.is_enforced
+            || access.allows_if_none
+            || access.super_users.iter().any(|user| user == ANONYMOUS),
+        has_tls: config.tls.is_some() && config.listeners.iter().all(is_private),
+    }
+}

@@ -1,0 +1,28 @@
+//! `rapidmq cluster`: the verbs for several brokers.
+//!
+//! Owns: their list.
+//! Never: speaks Kafka's protocol, which has no API for them.
+//! Invariants: each verb works on any broker of the cluster.
+//! Source: ADR-0038.
+
+mod invite;
+
+use clap::Subcommand;
+
+use super::failure::Failure;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Verb {
+    /// Print a token that lets one broker join.
+    Invite(invite::Invite),
+}
+
+/// Runs a cluster verb.
+///
+/// # Errors
+/// The broker refused the request or cannot be reached.
+pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
+    match verb {
+        Verb::Invite(args) => invite::run(args),
+    }
+}
