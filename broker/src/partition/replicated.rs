@@ -57,6 +57,14 @@ impl Replicated {
     }
 
     pub(crate) fn stream_of(&mut self, broker: BrokerId) -> Option<&mut Stream> {
+        debug_assert!(
+            self.streams
+                .iter()
+                .filter(|one| one.broker == broker)
+                .count()
+                <= 1,
+            "a follower has one stream"
+        );
         self.streams.iter_mut().find(|one| one.broker == broker)
     }
 
@@ -65,6 +73,10 @@ impl Replicated {
     }
 
     pub(crate) fn park(&mut self, acks: Acks, producer: Producer) {
+        debug_assert!(
+            producer.answer.base_offset <= producer.last_offset,
+            "a batch has at least one offset"
+        );
         assert!(self.has_room(), "the bound is checked before the append");
         let queue = match acks {
             Acks::All => &mut self.for_all,

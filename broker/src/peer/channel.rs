@@ -141,6 +141,7 @@ impl Channel {
 
     /// Whether the peer has recently confirmed all its streams. It ends a stream before it echoes a later beat.
     pub(crate) fn has_lease(&self, now: Instant) -> bool {
+        debug_assert!(self.echoed <= Some(now), "a peer cannot extend a lease");
         self.echoed.is_some_and(|sent| now < sent.after(LEASE))
     }
 
@@ -198,6 +199,7 @@ impl Stream {
         upto: Offset,
         bytes: usize,
     ) {
+        debug_assert!(self.queued == Some(class), "a stream sends in its own lane");
         assert!(upto > self.sent_upto, "a stream moves forward");
         debug_assert!(self.told.is_some(), "the acceptance precedes the records");
         self.sent_upto = upto;

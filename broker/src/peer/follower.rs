@@ -141,6 +141,10 @@ impl Follower {
     }
 
     fn truncate(&mut self, to: Offset, log: &impl Lineage) -> Step {
+        debug_assert!(
+            self.unclean_since <= Some(self.epoch),
+            "only a past election excuses a loss"
+        );
         debug_assert_eq!(self.phase, Phase::Asking, "only the handshake truncates");
         if to >= log.end() {
             Step::Reject

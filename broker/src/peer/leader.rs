@@ -108,6 +108,10 @@ impl Leader {
 
     /// Takes a version of the partition's record.
     pub(crate) fn apply(&mut self, record: &PartitionState) {
+        debug_assert!(
+            record.elr.is_empty() || !record.has_min_isr(),
+            "the watermark cannot leave an eligible replica behind"
+        );
         assert_eq!(record.leader, Some(self.own), "an epoch has one leader");
         assert_eq!(
             record.leader_epoch, self.epoch,
@@ -162,6 +166,7 @@ impl Leader {
         asked: &Subscribe,
         log: &impl Lineage,
     ) -> Option<Verdict> {
+        debug_assert!(log.start() <= self.high, "a member never has to start over");
         debug_assert!(log.end() >= self.epoch_start, "a leader never truncates");
         // A replica that may be elected holds the committed records. Any other must prove it by its epochs.
         let is_trusted = follower.is_eligible || self.is_in_maximal_isr(follower);
@@ -253,6 +258,10 @@ impl Leader {
 
     /// Whether the watermark waits for this follower.
     pub(crate) fn is_counted(&self, follower: &Progress) -> bool {
+        debug_assert!(
+            follower.is_streaming || !follower.is_awaited,
+            "the watermark waits for no absent outsider"
+        );
         follower.is_awaited || self.is_in_maximal_isr(follower)
     }
 
@@ -294,6 +303,10 @@ impl Leader {
     }
 
     fn may_join(&self, marks: Marks, log_start: Offset) -> bool {
+        debug_assert!(
+            log_start <= self.high,
+            "a follower at the watermark can reach the log start"
+        );
         // The previous leader may have committed anything below the start of this epoch.
         marks.stored >= self.high && marks.stored >= self.epoch_start && marks.start >= log_start
     }
@@ -328,6 +341,10 @@ impl Leader {
 
     /// The open request for the controller, and the partition epoch that it applies to.
     pub(crate) fn change(&self, own_epoch: BrokerEpoch) -> Option<(u32, PartitionChange)> {
+        debug_assert!(
+            self.followers.iter().all(|one| one.broker != self.own),
+            "the ISR names the leader once"
+        );
         let members = self.followers.iter().filter(|one| one.is_in_sync);
         let members = members.map(|one| (one.broker, one.broker_epoch()));
         let isr = [(self.own, own_epoch)].into_iter().chain(members);

@@ -133,6 +133,10 @@ impl Pace {
 
     /// Whether ticks can change nothing until the next append, message or record.
     pub(crate) fn is_at_rest(&self, leader: &Leader, log: &LogBounds) -> bool {
+        debug_assert!(
+            leader.high() <= log.stored_upto,
+            "the leader holds the committed records"
+        );
         let is_settled = |one: &Progress| match one.is_in_sync {
             true => self.lag(one.broker) == 0 && one.marks().stored == log.log_end,
             false => !one.is_streaming,
@@ -188,6 +192,10 @@ impl Pace {
     /// If all members lag together, the fault is probably the leader's. A single member is no such evidence, until the
     /// partition would stay unavailable anyway.
     fn try_resign(&mut self, leader: &mut Leader, log: &LogBounds) -> bool {
+        debug_assert!(
+            leader.request().is_none(),
+            "the one attempt to resign is not wasted"
+        );
         let members = || leader.followers().iter().filter(|one| one.is_in_sync);
         let is_alone = members().any(|one| self.is_late(one, log))
             && members().all(|one| self.lag(one.broker) >= ACK_TICKS_MAX / 2)

@@ -130,6 +130,10 @@ impl Shard {
         placed: &Placed,
         (origin, acks, timeout_ms): (Origin, Acks, u32),
     ) {
+        debug_assert!(
+            placed.last_offset < placed.bounds.log_end,
+            "a producer waits for a batch in the log"
+        );
         let Some(replicated) = self.directory.replicated_mut(log) else {
             model::invariant!("a sole replica waits for no other");
         };
@@ -166,6 +170,10 @@ impl Shard {
     pub(super) fn advance_leader(&mut self, now: Now, log: LogId) -> Option<()> {
         let bounds = self.store.bounds(log)?;
         let partition = self.directory.get_mut(log)?;
+        debug_assert!(
+            partition.replicated.is_none() || self.peers.is_active,
+            "ticks watch over a replicated partition"
+        );
         let was_settled = partition.is_epoch_committed();
         let replicated = partition.replicated.as_mut()?;
         if !std::mem::replace(&mut replicated.is_watched, true) {
@@ -239,6 +247,13 @@ impl Shard {
             return;
         };
         let high = replicated.leader.high();
+        debug_assert!(
+            replicated
+                .for_all
+                .iter()
+                .is_sorted_by_key(|one| one.last_offset),
+            "producers are answered in log order"
+        );
         replicated.for_all.retain(|one| {
             debug_assert!(one.last_offset >= high, "a committed batch never times out");
             let is_late = one.deadline <= now.instant;

@@ -41,6 +41,14 @@ impl Shard {
         record: &PartitionState,
         source: Option<PeerCore>,
     ) {
+        debug_assert!(
+            source.is_none_or(|core| Some(core.broker) == record.leader),
+            "a replica follows the leader of its epoch"
+        );
+        debug_assert!(
+            source.is_none() || self.is_registered(),
+            "only a registered process acknowledges"
+        );
         debug_assert!(self.directory.get(log).is_none(), "a replica has one role");
         let known = self.peers.standby.get(&log);
         if known
@@ -144,6 +152,14 @@ impl Shard {
     }
 
     pub(super) fn handle_feed(&mut self, now: Now, log: LogId, feed: Feed) {
+        debug_assert!(
+            self.directory.get(log).is_none(),
+            "no peer changes the log of a leader"
+        );
+        debug_assert!(
+            !self.peers.elected.contains(&log),
+            "an elected replica has left its stream"
+        );
         let Some(standby) = self.peers.standby.get_mut(&log) else {
             return;
         };

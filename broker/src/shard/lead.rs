@@ -71,6 +71,10 @@ impl Shard {
         let leader = &mut self.directory.replicated_mut(log)?.leader;
         let verdict = leader.subscribe(broker, asked, &Stored(&self.store, log))?;
         self.remove_stream(log, broker);
+        debug_assert!(
+            self.directory.get(log)?.leader_epoch == asked.leader_epoch,
+            "a stream belongs to one epoch"
+        );
         let channel = self.peers.channels.get_mut(&link)?;
         match verdict {
             Verdict::Accepted => {
@@ -217,6 +221,10 @@ impl Shard {
     }
 
     pub(super) fn tick_leader(&mut self, now: Now, log: LogId) -> Option<()> {
+        debug_assert!(
+            self.phase == super::Phase::Running,
+            "a leader that closed its links blames no follower"
+        );
         let (tp, bounds) = (self.directory.get(log)?.tp, self.store.bounds(log)?);
         let replicated = self.directory.replicated_mut(log)?;
         debug_assert!(replicated.is_watched, "a partition is listed once");
@@ -255,6 +263,7 @@ impl Shard {
     }
 
     fn send_request(&mut self, log: LogId, sending: Sending) -> Option<()> {
+        debug_assert!(self.is_registered(), "only a registered process leads");
         let partition = self.directory.get(log)?;
         let (tp, leader) = (partition.tp, &partition.replicated.as_ref()?.leader);
         debug_assert!(leader.request().is_some(), "there is a request to send");

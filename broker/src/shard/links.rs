@@ -284,6 +284,10 @@ impl Shard {
     }
 
     fn pause_route(&mut self, peer: PeerCore) {
+        debug_assert!(
+            !matches!(self.dial_of(peer), Dial::Open(link) if self.peers.channels.contains_key(&link)),
+            "a dialed link keeps its route"
+        );
         let route = self.peers.routes.entry(peer).or_default();
         route.dial = Dial::Pausing(REDIAL_TICKS);
         self.peers
@@ -332,6 +336,10 @@ impl Shard {
         for peer in self.peers.routes.keys().copied().collect::<Vec<_>>() {
             self.pause_route(peer);
         }
+        debug_assert!(
+            self.peers.parked.is_empty(),
+            "a subscription ends with its link"
+        );
         self.peers.elected.clear();
         self.report_lost_asks(now);
     }
@@ -380,6 +388,10 @@ impl Shard {
     /// Sends the frames of this round. The store's writes of the same records follow them.
     #[inline(never)]
     pub(super) fn close_peer_round(&mut self, now: Now) {
+        debug_assert!(
+            self.peers.standby.len() == self.peers.standby_logs.len(),
+            "every standby is indexed"
+        );
         self.report_lost_asks(now);
         self.start_elected(now);
         self.react(now);
@@ -399,6 +411,7 @@ impl Shard {
     }
 
     pub(super) fn begin_peer_round(&mut self) {
+        debug_assert!(self.peers.is_active, "the end of the round sends the rest");
         let timer = self.peers.next_round.take();
         debug_assert!(timer.is_some(), "a round is asked for once");
     }

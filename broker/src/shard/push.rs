@@ -161,6 +161,10 @@ impl Shard {
                 return None;
             }
         };
+        debug_assert!(
+            bytes == records.iter().map(bytes::Bytes::len).sum::<usize>(),
+            "the credit matches the records"
+        );
         channel.outbox.push_append(id, (from, high), &records);
         stream.charge(channel, class, upto, bytes);
         if let Some(told) = &mut stream.told {
@@ -208,6 +212,10 @@ impl Shard {
         };
         let stream = self.directory.replicated_mut(log)?.stream_of(broker)?;
         let channel = self.peers.channels.get_mut(&stream.link)?;
+        debug_assert!(
+            !matches!(feed, Feed::StartOver(to, _) | Feed::Gap(_, to) if to <= stream.sent_upto),
+            "the follower moves forward"
+        );
         channel.outbox.push(Message::Feed(stream.id, feed));
         self.end_stream(now, log, broker);
         Some(())

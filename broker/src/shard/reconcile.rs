@@ -201,6 +201,10 @@ impl Shard {
     }
 
     fn make_orphan(&mut self, now: Now, tp: TopicPartition, log: LogId) {
+        debug_assert!(
+            self.store.log_of(tp) == Some(log),
+            "an orphan keeps its log"
+        );
         self.end_leadership(now, log, &self.not_leader(tp));
         self.remove_standby(log);
         self.directory.insert_orphan(tp, log);

@@ -117,6 +117,12 @@ impl Shard {
         tp: TopicPartition,
         (partition_epoch, change): (u32, PartitionChange),
     ) {
+        debug_assert!(
+            self.image
+                .partition(tp)
+                .is_some_and(|record| partition_epoch <= record.partition_epoch),
+            "a request names a version that exists"
+        );
         debug_assert!(self.peers.is_active, "the end of the round sends it");
         self.peers.reports.requests.push(PartitionRequest {
             tp,

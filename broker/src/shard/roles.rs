@@ -17,7 +17,7 @@ use model::time::Now;
 use storage::{Durability, LogConfig, LogId, Store};
 
 use super::reconcile::Policies;
-use super::{Due, Shard};
+use super::{Due, Phase, Shard};
 use crate::metadata::PartitionState;
 use crate::partition::replicated::Replicated;
 use crate::partition::{AppendTarget, Partition, Waiters, Watermark};
@@ -98,6 +98,10 @@ impl Shard {
         record: &PartitionState,
         policies: &Policies,
     ) {
+        debug_assert!(
+            self.image.partition(tp) == Some(record),
+            "a role follows the newest record"
+        );
         let is_elected = self.is_registered() && record.leader == Some(self.config.broker.broker);
         if !record.is_unreplicated() {
             self.activate_peers(now);
@@ -169,6 +173,14 @@ impl Shard {
         record: &PartitionState,
         policies: &Policies,
     ) {
+        assert!(
+            self.is_registered(),
+            "an earlier process's leadership is not resumed"
+        );
+        debug_assert!(
+            self.phase == Phase::Running,
+            "a stopping store starts no epoch"
+        );
         self.remove_standby(log);
         let Some(bounds) = self.store.bounds(log) else {
             model::invariant!("a replica has a log in the store");
@@ -218,6 +230,10 @@ impl Shard {
     }
 
     fn keep_leading(&mut self, now: Now, log: LogId, record: &PartitionState, policies: &Policies) {
+        debug_assert!(
+            self.peers.standby.get(&log).is_none(),
+            "a replica has one role"
+        );
         let Some(partition) = self.directory.get_mut(log) else {
             return;
         };
@@ -244,6 +260,7 @@ impl Shard {
 
     /// Passes the record to the leader's machine, which a sole replica gets with its first follower.
     fn apply_record(&mut self, log: LogId, record: &PartitionState) {
+        debug_assert!(!self.store.is_cutting(log), "a leader never truncates");
         let Some(partition) = self.directory.get_mut(log) else {
             return;
         };
