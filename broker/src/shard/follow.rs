@@ -8,7 +8,7 @@
 use model::ids::TopicPartition;
 use model::offset::Offset;
 use model::time::Now;
-use storage::{Election, Gap, LogId, Origin, Refusal};
+use storage::{Election, Gap, LogId, Origin, Refusal, SpaceLimit};
 
 use super::{Phase, Shard};
 use crate::metadata::PartitionState;
@@ -16,6 +16,12 @@ use crate::peer::follower::{Follower, Step};
 use crate::peer::lineage::Stored;
 use crate::peer::message::{Feed, Marks, Message, StreamId};
 use crate::peer::{LinkId, PeerCore, Severity};
+
+/// A follower goes on copying when its disk already refuses producers, but keeps this much for the store's own files.
+const SPACE_RESERVE: SpaceLimit = SpaceLimit {
+    permille: 20,
+    bytes_enough: 2 << 30,
+};
 
 /// A replica that does not lead.
 #[derive(Debug)]
@@ -102,7 +108,10 @@ impl Shard {
         if self.phase != Phase::Running || self.store.is_cutting(log) {
             return;
         }
-        let Some(link) = self.link_to(source).filter(|_| !self.store.is_overfull()) else {
+        // A follower without space still asks now and then, because the leader's log start may free some.
+        let must_wait = self.store.is_overfull()
+            || self.is_out_of_space() && !self.peers.reports.has_just_swept();
+        let Some(link) = self.link_to(source).filter(|_| !must_wait) else {
             return self.subscribe_later(log);
         };
         let peers = &mut self.peers;
@@ -120,6 +129,11 @@ impl Shard {
             channel.streams.insert(stream, log);
             channel.outbox.push(Message::Subscribe(asked));
         }
+    }
+
+    fn is_out_of_space(&self) -> bool {
+        let is_crossed = |(free, total)| SPACE_RESERVE.is_crossed(free, total);
+        self.peers.reports.is_disk_full && self.store.space().is_some_and(is_crossed)
     }
 
     /// Ends a log's stream, and opens another at a later tick.
@@ -177,6 +191,7 @@ impl Shard {
         }
         let outcome = match step {
             Step::Follow | Step::Diverge(_) => Ok(()),
+            Step::Append(_) if self.is_out_of_space() => Err(Refusal::Overfull),
             Step::Append(batches) => self
                 .store
                 .append_replicated(now, log, &batches, epoch)

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use model::ids::{BrokerId, TopicPartition};
 use model::time::Now;
-use storage::{Alarm, Health, LogId};
+use storage::{Alarm, Health, LogId, SpaceLevel};
 
 use super::{Output, Phase, Shard};
 use crate::metadata::{
@@ -34,12 +34,20 @@ pub(super) struct Reports {
     /// A request for summaries that waits for the end of a cut.
     summaries: Vec<(u64, Vec<TopicPartition>)>,
     is_disk_stalled: bool,
+    pub(super) is_disk_full: bool,
     ticks: u8,
     swept: Option<TopicPartition>,
     /// The lag of each follower in the running sweep, and in the last complete one.
     lag_so_far: BTreeMap<BrokerId, u64>,
     lag: BTreeMap<BrokerId, u64>,
     lines: BTreeMap<Severity, usize>,
+}
+
+impl Reports {
+    /// True during one tick per second.
+    pub(super) const fn has_just_swept(&self) -> bool {
+        self.ticks == 0
+    }
 }
 
 impl Shard {
@@ -78,7 +86,9 @@ impl Shard {
         match alarm {
             Alarm::Stalled { .. } => self.peers.reports.is_disk_stalled = true,
             Alarm::StallOver => self.peers.reports.is_disk_stalled = false,
-            Alarm::Space { .. } => {}
+            Alarm::Space { level, .. } => {
+                self.peers.reports.is_disk_full = level == SpaceLevel::Full
+            }
         }
         self.outputs.push_back(Output::Alarm(alarm));
     }

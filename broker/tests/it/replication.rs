@@ -13,6 +13,7 @@ use broker::peer::{FlowLimits, PeerInput, Role};
 use broker::ports::{Notice, Report};
 use broker::{CoreMessage, Input};
 use bytes::{Bytes, BytesMut};
+use model::batch::{BatchBuilder, BatchInfo, NewRecord};
 use model::ids::PartitionId;
 use model::offset::Offset;
 use model::time::Instant;
@@ -132,6 +133,22 @@ impl Trio {
         self.nodes[node].disk = TestDisk::new();
         self.restart(node);
         self.register(node);
+    }
+
+    fn fill_beyond_the_cache(&mut self) {
+        for _ in 0..40 {
+            self.produce(0, Acks::All, large_batch(WALL_MS, 100_000));
+            self.run();
+        }
+    }
+
+    fn has_record(&mut self, node: usize, offset: u64) -> bool {
+        let ticket = self.send(node, PartitionCommand::Fetch(fetch("t", offset)));
+        let Some(PartitionReply::Fetched(Ok(fetched))) = self.answer(ticket) else {
+            panic!("offset {offset} cannot be read");
+        };
+        let first = BatchInfo::parse_header(&fetched.records[0]).unwrap();
+        first.base_offset.get() == offset && first.records > 0
     }
 
     fn bytes_to(&self, node: usize) -> usize {
@@ -465,10 +482,7 @@ fn follower_without_credit_slows_producers_down() {
 fn catch_up_from_disk_leaves_credit_for_live_records() {
     let mut trio = Trio::with(&[&[0], ALL], &[]);
     trio.nodes[0].shard.limit_flow(TIGHT);
-    for _ in 0..40 {
-        trio.produce(0, Acks::All, large_batch(WALL_MS, 100_000));
-        trio.run();
-    }
+    trio.fill_beyond_the_cache();
     trio.nodes[1].disk.hold = Hold::Writes;
     trio.decide(ReplicaCommand::Grow(vec![(TP, id(1))]));
     trio.pass(1_000);
@@ -518,4 +532,70 @@ fn stop_and_deletion_of_the_topic_answer_waiting_producers() {
         Some(Err(PartitionError::UnknownTopicOrPartition.into()))
     );
     assert_eq!(trio.nodes[2].shard.store().logs(), []);
+}
+
+#[test]
+fn follower_stops_before_its_disk_is_full_and_resumes_with_space() {
+    let mut trio = Trio::new();
+    for (free, end, members) in [(3 << 30, 1, 3), (1 << 30, 1, 2), (1 << 40, 3, 3)] {
+        trio.nodes[2].disk.free = free;
+        trio.pass(11_000);
+        let ticket = trio.produce_to(0);
+        trio.pass(3_000);
+        assert!(matches!(trio.outcome(ticket), Some(Ok(_))));
+        assert_eq!((trio.ends()[2], trio.isr().len()), (end, members));
+    }
+}
+
+#[test]
+fn hole_is_copied_only_if_no_member_is_intact() {
+    for (replicas, holed) in [(&[0, 1][..], &[0][..]), (&[0], &[0, 2])] {
+        let mut trio = Trio::with(&[replicas], &[]);
+        trio.fill_beyond_the_cache();
+        trio.nodes[0].disk.is_unreadable = true;
+        trio.decide(ReplicaCommand::Grow(vec![(TP, id(2))]));
+        trio.pass(3_000);
+        assert_eq!(
+            trio.record().holed,
+            holed.iter().copied().map(id).collect::<Vec<_>>()
+        );
+        assert!(trio.isr().contains(&2), "{:?}", trio.lines);
+    }
+}
+
+#[test]
+fn tombstone_stays_until_an_absent_replica_has_applied_it() {
+    let configs = [
+        ("cleanup.policy", "compact"),
+        ("segment.ms", "100"),
+        ("delete.retention.ms", "0"),
+        ("min.cleanable.dirty.ratio", "0"),
+    ];
+    let mut trio = Trio::with(&[ALL], &configs);
+    let put = |trio: &mut Trio, key: &'static [u8], value| {
+        let mut builder = BatchBuilder::new(WALL_MS);
+        builder
+            .push(&NewRecord {
+                value,
+                ..NewRecord::keyed(WALL_MS, key, b"")
+            })
+            .unwrap();
+        trio.produce(0, Acks::All, builder.build());
+        trio.pass(20_000);
+    };
+    let oldest = |trio: &mut Trio, node| (0..).find(|at| trio.has_record(node, *at));
+    put(&mut trio, b"gone", Some(&b"old"[..]));
+    trio.lose(2);
+    put(&mut trio, b"gone", None);
+    [b"a", b"b", b"c"]
+        .into_iter()
+        .for_each(|key| put(&mut trio, key, Some(key)));
+    assert_eq!(oldest(&mut trio, 0), Some(1));
+    trio.regain(2);
+    [b"d", b"e", b"f"]
+        .into_iter()
+        .for_each(|key| put(&mut trio, key, Some(key)));
+    assert_eq!(oldest(&mut trio, 0), Some(2));
+    trio.elect(2, ElectionKind::Preferred);
+    assert_eq!(oldest(&mut trio, 2), Some(2));
 }

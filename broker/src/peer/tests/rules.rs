@@ -107,7 +107,10 @@ fn handshake_repeats_until_both_know_the_epoch() {
 
 #[test]
 fn follower_joins_only_at_the_start_of_the_epoch() {
-    let mut scene = Scene::new(log(&[1, 1]));
+    let mut scene = Scene::new(Epochs {
+        floor: offset(1),
+        ..log(&[1, 1])
+    });
     scene.connect();
     scene.ack(C, 1);
     assert!(!scene.leader.try_expand(C, Offset::ZERO));
