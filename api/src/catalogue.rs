@@ -6,7 +6,7 @@
 //! Source: docs/design/gateway.md#structure.
 
 use bytes::Bytes;
-use model::ids::{PartitionId, ShardId};
+use model::ids::{BrokerId, ShardId, TopicPartition};
 
 use crate::access::{Operation, Policy, Principal, Resource};
 use crate::metadata::{BrokerEndpoint, TopicKey, TopicView};
@@ -24,15 +24,19 @@ pub trait Catalogue: Send + Sync {
     /// The topics that this mirror fills.
     fn mirrored(&self, mirror: &str) -> Vec<MirroredTopic>;
 
-    /// Which of a broker's `shards` data cores has the partition; `None` if there is no such topic. A hint: any core
-    /// passes a command on.
-    fn owner(&self, topic: &TopicKey, partition: PartitionId, shards: u16) -> Option<ShardId>;
+    /// The broker and the core that lead a partition; `shards` counts the cores of a broker outside a cluster. A hint: any
+    /// core passes a command on.
+    fn owner(&self, partition: TopicPartition, shards: u16) -> Option<(BrokerId, ShardId)>;
 
     /// Every registered broker.
     fn brokers(&self) -> Vec<BrokerEndpoint>;
 
     /// The state of brokers and replicas. It visits every partition.
     fn replication(&self) -> ReplicationView;
+
+    /// The members of a cluster, each with its number of cores; none for a broker that is fenced. Empty on a broker that never
+    /// invited another.
+    fn members(&self) -> Vec<(BrokerId, u16)>;
 
     /// Number of topics.
     fn topic_count(&self) -> usize;

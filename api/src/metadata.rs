@@ -129,8 +129,10 @@ pub struct MetadataView {
     pub cluster_id: String,
     /// The broker that acts as controller.
     pub controller: BrokerId,
-    /// Every registered broker; never empty.
+    /// The brokers that serve clients; never empty.
     pub brokers: Vec<BrokerEndpoint>,
+    /// The other registered brokers.
+    pub fenced: Vec<BrokerEndpoint>,
     /// One entry per topic asked for.
     pub topics: Vec<(TopicKey, Result<TopicView, MetadataError>)>,
 }

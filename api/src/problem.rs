@@ -298,6 +298,10 @@ problems! {
     NO_SUCH_BACKUP = "RMQ-7030" 404 "no such backup is running",
         "it has ended, it read nothing for two minutes, newer backups displaced it, or the broker restarted",
         "start the backup again; it reuses the segments that it has saved";
+    /// One broker cannot save a cluster.
+    BACKUP_OF_CLUSTER = "RMQ-7031" 409 "a cluster cannot be backed up",
+        "a backup is a consistent cut of one broker, and would miss the partitions of the others",
+        "mirror the cluster to a single broker (`rapidmq mirror create`), and back that broker up";
     /// The first invitation could not open the peer listener.
     NO_PEER_LISTENER = "RMQ-7040" 409 "the broker cannot listen for other brokers",
         "the first invitation opens the peer port and writes the cluster's key into the data directory",

@@ -6,7 +6,7 @@
 //! meanwhile may be missing.
 //! Source: docs/design/gateway.md#meters.
 
-use model::ids::{PartitionId, ShardId, TopicPartition};
+use model::ids::{BrokerId, PartitionId, ShardId, TopicPartition};
 use model::offset::Offset;
 use model::time::Instant;
 
@@ -24,6 +24,20 @@ pub enum SurveyCommand {
         after: Option<TopicPartition>,
         /// Rows wanted at most; a shard gives [`model::limits::guest::SURVEY_ROWS_MAX`] at most.
         rows_max: usize,
+    },
+    /// Partitions that a shard has a replica of, led or not.  Reply: [`SurveyReply::Partitions`].
+    Replicas {
+        /// The shard asked.
+        shard: ShardId,
+        /// Resume after this partition; `None` starts at the first.
+        after: Option<TopicPartition>,
+    },
+    /// `Partitions`, `Bytes` or `Groups` of a shard of another broker.  Reply: that of the survey, or its refusal.
+    Remote {
+        /// The broker asked.
+        broker: BrokerId,
+        /// The survey.
+        survey: Box<Self>,
     },
     /// Bytes stored after given offsets.  Reply: [`SurveyReply::Bytes`].
     Bytes {
@@ -137,7 +151,9 @@ impl SurveyCommand {
     #[must_use]
     pub const fn shard(&self) -> ShardId {
         match self {
-            Self::Partitions { shard, .. }
+            Self::Remote { .. } => ShardId::new(0),
+            Self::Replicas { shard, .. }
+            | Self::Partitions { shard, .. }
             | Self::Bytes { shard, .. }
             | Self::Space { shard }
             | Self::Hold { shard, .. }
@@ -149,7 +165,8 @@ impl SurveyCommand {
     #[must_use]
     pub const fn refused(&self, error: GroupError) -> SurveyReply {
         match self {
-            Self::Partitions { .. } => SurveyReply::Partitions(Vec::new()),
+            Self::Remote { survey, .. } => survey.refused(error),
+            Self::Replicas { .. } | Self::Partitions { .. } => SurveyReply::Partitions(Vec::new()),
             Self::Bytes { .. } => SurveyReply::Bytes(Vec::new()),
             Self::Space { .. } => SurveyReply::Space(None),
             Self::Hold { .. } => SurveyReply::Held { is_settled: false },

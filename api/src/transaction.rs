@@ -7,7 +7,8 @@
 
 use std::collections::BTreeSet;
 
-use model::ids::{PartitionId, ProducerEpoch, ProducerId};
+use model::ids::{PartitionId, ProducerEpoch, ProducerId, TopicId};
+use model::offset::LeaderEpoch;
 use model::time::Timestamp;
 
 use crate::error::TransactionError;
@@ -110,6 +111,9 @@ pub struct Join {
     pub producer: Identity,
     /// The partition.
     pub partition: NamedPartition,
+    /// In a cluster: the id of the topic, and the epoch in which the coordinator must lead. Brokers learn of both at
+    /// different times.
+    pub known: Option<(TopicId, LeaderEpoch)>,
 }
 
 /// EndTxn.

@@ -11,7 +11,7 @@
 //!
 //! 1. It is a struct with its state and a [`Desk`] of a series of its own, and implements [`Guest`]. `group` and `txn` are two.
 //! 2. `Shard` keeps a [`Host`] of it beside `groups`, drives it wherever it drives that one, and lets it take over the
-//!    partitions of its topic in `sync_topic`. `policies` must keep that topic on the device and from expiring by age.
+//!    partitions of its topic in `leadership_began`. `policies` must keep that topic on the device and from expiring by age.
 //! 3. `api::Route` says by which key its commands find their partition; the shard puts that into [`Place`].
 //!
 //! A feature that shares `__consumer_offsets` and the names of groups, such as the consumer

@@ -110,7 +110,7 @@ impl Groups {
     }
 
     /// Writes tombstones for commits to missing topics, in case the broker stopped right after a
-    /// topic's deletion. Called once after the shard's partitions are loaded.
+    /// topic's deletion. Called after partitions were loaded.
     pub fn retain_topics(&mut self, topics: &dyn Topics) {
         self.forget_topics(None, |name| {
             topics.resolve(&TopicKey::Name(name.to_owned())).is_none()

@@ -12,6 +12,7 @@ mod commit;
 mod control;
 mod directory;
 mod elections;
+mod errands;
 mod fetch;
 mod follow;
 mod groups;
@@ -29,6 +30,7 @@ mod proposals;
 mod push;
 mod quotas;
 mod reconcile;
+mod relay;
 mod reports;
 mod roles;
 mod stop;
@@ -63,6 +65,7 @@ use crate::quota::Ledger;
 use crate::security::Guard;
 use crate::txn::{TransactionConfig, Transactions};
 use directory::Directory;
+use errands::Errands;
 use fetch::Retries;
 use groups::ImageTopics;
 use guard::Weighing;
@@ -70,8 +73,9 @@ use links::Peers;
 use notary::Notary;
 use producer_ids::ProducerIds;
 use proposals::Proposals;
+use relay::Relays;
 use stop::Phase;
-use transactions::Errands;
+use transactions::Joins;
 
 /// Settings of a shard.
 #[derive(Clone, Debug)]
@@ -163,6 +167,10 @@ enum Due {
     Proposal(u64),
     /// A client waits for a producer id.
     ProducerId(Origin),
+    /// An errand has no answer yet.
+    Errand(Ticket),
+    /// A guest's command is tried again.
+    Relay(Origin),
     /// Stored bytes are added up.
     Weighing,
     /// The audit log is signed.
@@ -188,6 +196,8 @@ pub struct Shard {
     groups: Host<Groups>,
     transactions: Host<Transactions>,
     errands: Errands,
+    joins: Joins,
+    relays: Relays,
     marker_hold: Option<TimerId>,
     deadlines: Deadlines<Due>,
     retries: Retries,
@@ -240,6 +250,8 @@ impl Shard {
             groups: Host::new(groups),
             transactions: Host::new(transactions),
             errands: Errands::default(),
+            joins: Joins::default(),
+            relays: Relays::default(),
             marker_hold: None,
             deadlines: Deadlines::default(),
             retries: Retries::default(),
@@ -340,6 +352,9 @@ impl Shard {
             self.refuse_stopping(origin, command);
             return;
         }
+        if origin.caller.is_guest() && self.is_relayed(&command) {
+            return self.relay(now, origin, command);
+        }
         match command {
             Command::Partition(command) => self.handle_partition_command(now, origin, command),
             Command::Topic(command) => self.handle_topic_command(now, origin, command),
@@ -414,6 +429,8 @@ impl Shard {
                 Due::Fetch(log, origin) => self.expire_fetch(now, log, origin),
                 Due::Proposal(id) => self.expire_proposal(id),
                 Due::ProducerId(origin) => self.expire_producer_id(origin),
+                Due::Errand(ticket) => self.expire_errand(now, ticket),
+                Due::Relay(origin) => self.resume_relay(now, origin),
                 Due::Weighing => self.weigh(now),
                 Due::AuditHead => self.sign_chain(now),
                 Due::MarkerHold => self.release_markers(now),
@@ -458,7 +475,7 @@ impl Shard {
             if let Some(output) = output.or_else(|| self.transactions.poll_output()) {
                 self.handle_coordinator_output(now, output);
             } else if let Some(marking) = self.transactions.guest_mut().poll_marking() {
-                self.ask_for_marker(marking);
+                self.ask_for_marker(now, marking);
             } else {
                 return;
             }

@@ -160,6 +160,8 @@ impl Guest for Transactions {
     }
 
     fn unload(&mut self, partition: TopicPartition, writes: Vec<Then>) {
+        self.markings
+            .retain(|marking| marking.coordinator != partition);
         self.loading.remove(&partition);
         let gone = self
             .known

@@ -533,6 +533,7 @@ fn view(topics: &TopicFilter, fails: bool) -> MetadataView {
         cluster_id: "AAAAAAAAAAAAAAAAAAAAAA".to_owned(),
         controller: BrokerId::new(1),
         brokers: vec![endpoint()],
+        fenced: Vec::new(),
         topics: asked.into_iter().map(described).collect(),
     }
 }

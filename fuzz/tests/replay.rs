@@ -17,6 +17,7 @@ const TARGETS: &[Target] = &[
     ("codec", rapidmq_fuzz::codec::run),
     ("configuration", rapidmq_fuzz::configuration::run),
     ("coordinator_log", rapidmq_fuzz::coordinator_log::run),
+    ("errand", rapidmq_fuzz::errand::run),
     ("group_members", rapidmq_fuzz::group_members::run),
     ("http_text", rapidmq_fuzz::http_text::run),
     ("joining", rapidmq_fuzz::joining::run),

@@ -16,6 +16,7 @@ use api::access::{Principal, Proof};
 use api::metadata::{TopicKey, TopicView};
 use api::problem::{BUSY, STARTING};
 use api::{Operator, Problem};
+use model::ids::{BrokerId, ShardId, TopicPartition};
 use model::limits::http::{
     BODIES_BYTES_MAX, CONNECTIONS_MAX, GRPC_WRITES_MAX, READERS_MAX, SEARCHES_MAX, SOCKETS_MAX,
 };
@@ -38,7 +39,7 @@ use crate::process;
 use crate::records::Hub;
 use crate::start::{GatewayConfig, Label};
 use crate::state::State;
-use crate::tables::{Kept, Tables};
+use crate::tables::{Core, Kept, OFFSETS_TOPIC, Others, Tables};
 
 /// The minimum interval between log lines about a wrong protocol.
 const REMARK_PAUSE: Duration = Duration::from_secs(10);
@@ -185,7 +186,43 @@ impl Desk {
     /// # Errors
     /// The cores do not answer.
     pub(crate) async fn survey(&self) -> Result<Rc<Tables>, Problem> {
-        self.tables.fresh(&self.cores_as_broker()?).await
+        self.tables
+            .fresh(&self.cores_as_broker()?, self.others())
+            .await
+    }
+
+    /// The other brokers of the cluster, each with its number of cores; none for a fenced one.
+    pub(crate) fn peers(&self) -> Vec<(BrokerId, u16)> {
+        let own = self.state.serving().map(|serving| serving.broker);
+        let members = self.state.catalogue().map(|all| all.members());
+        members
+            .into_iter()
+            .flatten()
+            .filter(|(id, _)| Some(*id) != own)
+            .collect()
+    }
+
+    fn others(&self) -> Others {
+        let peers = self.peers();
+        if peers.is_empty() {
+            return Others::default();
+        }
+        let cores = |(id, count)| (0..count).map(move |shard| (Some(id), ShardId::new(shard)));
+        let mut keepers = self
+            .topic(OFFSETS_TOPIC)
+            .into_iter()
+            .flat_map(|topic| topic.partitions);
+        Others {
+            cores: peers.into_iter().flat_map(cores).collect(),
+            lacks_coordinator: keepers.any(|keeper| keeper.leader.is_none()),
+        }
+    }
+
+    /// The core that leads a partition.
+    pub(crate) fn core_of(&self, partition: TopicPartition, shards: u16) -> Option<Core> {
+        let (leader, shard) = self.state.catalogue()?.owner(partition, shards)?;
+        let own = self.state.serving()?.broker;
+        Some(((leader != own).then_some(leader), shard))
     }
 
     /// The cluster's display name.

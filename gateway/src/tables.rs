@@ -6,7 +6,7 @@
 //! Source: docs/design/gateway.md#meters.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -17,15 +17,41 @@ use api::metadata::TopicView;
 use api::problem::NO_ANSWER;
 use api::survey::{GroupRow, PartitionRow, Traffic};
 use api::{Problem, Reply, SurveyCommand, SurveyReply};
-use model::ids::{PartitionId, ShardId, TopicId, TopicPartition};
+use model::ids::{BrokerId, PartitionId, ShardId, TopicId, TopicPartition};
 use tokio::sync::Mutex;
 use tokio::task::spawn_local;
 
 use crate::clock;
 use crate::cores::Cores;
 
+/// The topic whose leaders coordinate the groups.
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
 /// How old a survey may be.
 const AGE_MAX: Duration = Duration::from_secs(1);
+
+/// A data core, with its broker unless that is this one.
+pub(crate) type Core = (Option<BrokerId>, ShardId);
+
+/// The rest of the cluster, as a survey needs it.
+#[derive(Debug, Default)]
+pub(crate) struct Others {
+    /// The cores of the other brokers that are not fenced.
+    pub(crate) cores: Vec<Core>,
+    /// Some groups have no coordinator, so no list of groups is complete.
+    pub(crate) lacks_coordinator: bool,
+}
+
+/// Addresses a survey to the broker of its core.
+pub(crate) fn at(broker: Option<BrokerId>, survey: SurveyCommand) -> SurveyCommand {
+    match broker {
+        Some(broker) => SurveyCommand::Remote {
+            broker,
+            survey: Box::new(survey),
+        },
+        None => survey,
+    }
+}
 
 /// A group's commits: (topic, partition, offset).
 pub(crate) type Commits = Vec<(String, PartitionId, i64)>;
@@ -39,6 +65,8 @@ pub(crate) struct Group {
     pub(crate) commits: Commits,
     /// Commits of hidden topics were left out.
     pub(crate) is_filtered: bool,
+    /// Another broker coordinates it.
+    pub(crate) is_remote: bool,
 }
 
 impl Group {
@@ -58,11 +86,11 @@ pub(crate) struct Rates {
     pub(crate) bytes_out: f64,
 }
 
-/// The traffic totals of each topic at one moment.
+/// The traffic totals of each partition at one moment.
 #[derive(Debug)]
 struct Seen {
     at: Instant,
-    traffic: BTreeMap<TopicId, Traffic>,
+    partitions: Rc<BTreeMap<TopicPartition, PartitionRow>>,
 }
 
 /// One survey of all cores.
@@ -70,6 +98,8 @@ struct Seen {
 pub(crate) struct Tables {
     taken: Instant,
     partitions: Rc<BTreeMap<TopicPartition, PartitionRow>>,
+    /// The partitions that other brokers lead.
+    remote: Rc<BTreeSet<TopicPartition>>,
     traffic: BTreeMap<TopicId, Traffic>,
     rates: BTreeMap<TopicId, Rates>,
     /// The baseline for the next rates.
@@ -93,8 +123,12 @@ impl Kept {
     ///
     /// # Errors
     /// The cores do not answer.
-    pub(crate) async fn fresh(self: &Rc<Self>, cores: &Rc<Cores>) -> Result<Rc<Tables>, Problem> {
-        let made = spawn_local(Rc::clone(self).renew(Rc::clone(cores))).await;
+    pub(crate) async fn fresh(
+        self: &Rc<Self>,
+        cores: &Rc<Cores>,
+        others: Others,
+    ) -> Result<Rc<Tables>, Problem> {
+        let made = spawn_local(Rc::clone(self).renew(Rc::clone(cores), others)).await;
         made.unwrap_or_else(|_| {
             Err(Problem::new(
                 NO_ANSWER,
@@ -113,7 +147,11 @@ impl Kept {
         self.is_old.set(true);
     }
 
-    async fn renew(self: Rc<Self>, cores: Rc<Cores>) -> Result<Rc<Tables>, Problem> {
+    async fn renew(
+        self: Rc<Self>,
+        cores: Rc<Cores>,
+        others: Others,
+    ) -> Result<Rc<Tables>, Problem> {
         let _turn = self.turn.lock().await;
         let before = self.newest();
         let is_old = self.is_old.replace(false);
@@ -123,20 +161,33 @@ impl Kept {
         {
             return Ok(Rc::clone(tables));
         }
-        let tables = Rc::new(Tables::survey_cores(&cores, before.as_deref()).await?);
+        let tables = Rc::new(Tables::survey_cores(&cores, others, before.as_deref()).await?);
         self.tables.replace(Some(Rc::clone(&tables)));
         Ok(tables)
     }
 }
 
 impl Tables {
-    async fn survey_cores(cores: &Cores, before: Option<&Self>) -> Result<Self, Problem> {
-        let mut partitions = BTreeMap::new();
-        let mut groups = Ok(BTreeMap::new());
-        for shard in (0..cores.shards()).map(ShardId::new) {
-            take_partitions(cores, shard, &mut partitions).await?;
+    async fn survey_cores(
+        cores: &Cores,
+        others: Others,
+        before: Option<&Self>,
+    ) -> Result<Self, Problem> {
+        let (mut partitions, mut elsewhere) = (BTreeMap::new(), BTreeMap::new());
+        let mut groups = match others.lacks_coordinator {
+            true => Err(GroupError::NotAvailable),
+            false => Ok(BTreeMap::new()),
+        };
+        let own = (0..cores.shards()).map(|shard| (None, ShardId::new(shard)));
+        for core in own.chain(others.cores) {
+            let into = if core.0.is_some() {
+                &mut elsewhere
+            } else {
+                &mut partitions
+            };
+            take_partitions(cores, core, into).await?;
             if let Ok(known) = &mut groups
-                && let Err(error) = take_groups(cores, shard, known).await?
+                && let Err(error) = take_groups(cores, core, known).await?
             {
                 groups = Err(error);
             }
@@ -148,6 +199,9 @@ impl Tables {
             topic.appended_bytes += row.traffic.appended_bytes;
             topic.fetched_bytes += row.traffic.fetched_bytes;
         }
+        let remote = Rc::new(elsewhere.keys().copied().collect());
+        partitions.append(&mut elsewhere);
+        let partitions = Rc::new(partitions);
         let taken = clock::now();
         let (rates, seen) = match before {
             // Over a shorter time a single record would look like hundreds per second.
@@ -155,17 +209,18 @@ impl Tables {
                 (before.rates.clone(), Rc::clone(&before.seen))
             }
             _ => {
-                let rates = before.map(|before| before.seen.rates(taken, &traffic));
+                let rates = before.map(|before| before.seen.rates(taken, &partitions));
                 let seen = Seen {
                     at: taken,
-                    traffic: traffic.clone(),
+                    partitions: Rc::clone(&partitions),
                 };
                 (rates.unwrap_or_default(), Rc::new(seen))
             }
         };
         Ok(Self {
             taken,
-            partitions: Rc::new(partitions),
+            partitions,
+            remote,
             traffic,
             rates,
             seen,
@@ -195,6 +250,7 @@ impl Tables {
         Self {
             taken: self.taken,
             partitions: Rc::clone(&self.partitions),
+            remote: Rc::clone(&self.remote),
             traffic: self.traffic.clone(),
             rates: self.rates.clone(),
             seen: Rc::clone(&self.seen),
@@ -222,7 +278,13 @@ impl Tables {
             .map(|(_, row)| row)
     }
 
-    /// A topic's traffic since the broker started.
+    /// The partitions of a topic that this broker leads.
+    pub(crate) fn led_here(&self, topic: &TopicView) -> impl Iterator<Item = &PartitionRow> {
+        self.of_topic(topic)
+            .filter(|row| !self.remote.contains(&row.partition))
+    }
+
+    /// A topic's traffic in the partitions that this broker leads.
     pub(crate) fn traffic(&self, topic: TopicId) -> Traffic {
         self.traffic.get(&topic).copied().unwrap_or_default()
     }
@@ -255,7 +317,7 @@ impl Tables {
 
 pub(crate) async fn take_partitions(
     cores: &Cores,
-    shard: ShardId,
+    (broker, shard): Core,
     into: &mut BTreeMap<TopicPartition, PartitionRow>,
 ) -> Result<(), Problem> {
     let mut after = None;
@@ -266,7 +328,8 @@ pub(crate) async fn take_partitions(
             after,
             rows_max,
         };
-        let Reply::Survey(SurveyReply::Partitions(rows)) = cores.ask(command).await? else {
+        let Reply::Survey(SurveyReply::Partitions(rows)) = cores.ask(at(broker, command)).await?
+        else {
             return Ok(());
         };
         let Some(last) = rows.last() else {
@@ -279,7 +342,7 @@ pub(crate) async fn take_partitions(
 
 async fn take_groups(
     cores: &Cores,
-    shard: ShardId,
+    (broker, shard): Core,
     into: &mut BTreeMap<String, Rc<Group>>,
 ) -> Result<Result<(), GroupError>, Problem> {
     let mut after = None;
@@ -290,7 +353,8 @@ async fn take_groups(
             after,
             commits_max,
         };
-        let Reply::Survey(SurveyReply::Groups(answer)) = cores.ask(command).await? else {
+        let Reply::Survey(SurveyReply::Groups(answer)) = cores.ask(at(broker, command)).await?
+        else {
             return Ok(Ok(()));
         };
         let (rows, next) = match answer {
@@ -298,7 +362,7 @@ async fn take_groups(
             Err(error) => return Ok(Err(error)),
         };
         for row in rows {
-            add(into, row);
+            add(into, row, broker);
         }
         match next {
             Some(place) => after = Some(place),
@@ -308,7 +372,7 @@ async fn take_groups(
 }
 
 /// A group with many commits comes in several rows.
-fn add(into: &mut BTreeMap<String, Rc<Group>>, row: GroupRow) {
+fn add(into: &mut BTreeMap<String, Rc<Group>>, row: GroupRow, broker: Option<BrokerId>) {
     let group = into.entry(row.group).or_insert_with(|| {
         Rc::new(Group {
             state: row.state,
@@ -316,29 +380,42 @@ fn add(into: &mut BTreeMap<String, Rc<Group>>, row: GroupRow) {
             members: row.members,
             commits: Vec::new(),
             is_filtered: false,
+            is_remote: broker.is_some(),
         })
     });
-    Rc::make_mut(group).commits.extend(row.commits);
+    let commits = &mut Rc::make_mut(group).commits;
+    // A group that moves during the survey comes from two brokers.
+    let last = commits
+        .last()
+        .map(|(topic, partition, _)| (topic.clone(), *partition));
+    let is_new = |(topic, partition, _): &(String, PartitionId, i64)| {
+        last.as_ref()
+            .is_none_or(|last| (topic, *partition) > (&last.0, last.1))
+    };
+    commits.extend(row.commits.into_iter().filter(is_new));
 }
 
 impl Seen {
     fn rates(
         &self,
         now: Instant,
-        traffic: &BTreeMap<TopicId, Traffic>,
+        partitions: &BTreeMap<TopicPartition, PartitionRow>,
     ) -> BTreeMap<TopicId, Rates> {
         let seconds = now.duration_since(self.at).as_secs_f64();
         #[expect(clippy::cast_precision_loss, reason = "a rate is read by people")]
         let per_second = |then: u64, now: u64| now.saturating_sub(then) as f64 / seconds;
-        let topics = traffic.iter().filter_map(|(topic, now)| {
-            let then = self.traffic.get(topic)?;
-            let rates = Rates {
-                records_in: per_second(then.appended_records, now.appended_records),
-                bytes_in: per_second(then.appended_bytes, now.appended_bytes),
-                bytes_out: per_second(then.fetched_bytes, now.fetched_bytes),
+        let mut topics = BTreeMap::<TopicId, Rates>::new();
+        // Totals start again with a new leader, so they are compared by partition.
+        for (partition, row) in partitions {
+            let Some(then) = self.partitions.get(partition) else {
+                continue;
             };
-            Some((*topic, rates))
-        });
-        topics.collect()
+            let (then, now) = (then.traffic, row.traffic);
+            let rates = topics.entry(partition.topic).or_default();
+            rates.records_in += per_second(then.appended_records, now.appended_records);
+            rates.bytes_in += per_second(then.appended_bytes, now.appended_bytes);
+            rates.bytes_out += per_second(then.fetched_bytes, now.fetched_bytes);
+        }
+        topics
     }
 }

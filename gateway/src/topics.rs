@@ -75,6 +75,8 @@ pub(crate) fn find(visitor: &Visitor, name: &str) -> Result<TopicView, Problem> 
 struct Row {
     view: TopicView,
     records: u64,
+    /// Partitions that no leader reported; the totals leave them out.
+    unknown: usize,
     bytes: u64,
     newest: Option<i64>,
     rates: Option<Rates>,
@@ -103,6 +105,7 @@ impl Row {
         };
         Self {
             records: rows().map(held).sum(),
+            unknown: view.partitions.len().saturating_sub(rows().count()),
             bytes: rows().map(|row| row.bytes).sum(),
             newest: rows().filter_map(|row| row.newest).max(),
             rates: tables.rates(view.id),
@@ -118,6 +121,7 @@ impl Row {
             "id": self.view.id.to_string(),
             "internal": self.view.is_internal,
             "partitions": self.view.partitions.len(),
+            "unknown_partitions": self.unknown,
             "records": self.records,
             "size_bytes": self.bytes,
             "newest": time(self.newest),
@@ -185,19 +189,21 @@ pub(crate) async fn describe(ask: Ask) -> Result<Answer, Problem> {
 pub(crate) async fn partitions(ask: Ask) -> Result<Answer, Problem> {
     let view = find(&ask.visitor, ask.name(0))?;
     let tables = ask.visitor.tables().await?;
-    let catalogue = ask.desk.state.catalogue();
     let shards = ask.visitor.cores()?.shards();
-    let key = TopicKey::Id(view.id);
     let one = |partition: &api::metadata::PartitionView| {
         let at = partition.partition;
         let row = tables.partition(view.id, at);
-        let core = catalogue
-            .as_ref()
-            .and_then(|all| all.owner(&key, at, shards));
+        let core = ask.desk.core_of(
+            model::ids::TopicPartition {
+                topic: view.id,
+                partition: at,
+            },
+            shards,
+        );
         json!({
             "partition": at.get(),
             "leader": partition.leader.map(model::ids::BrokerId::get),
-            "core": core.map(model::ids::ShardId::get),
+            "core": core.map(|(_, shard)| shard.get()),
             "start": row.map(|row| row.log_start.get()),
             "end": row.map(|row| row.high_watermark.get()),
             "size_bytes": row.map(|row| row.bytes),
@@ -301,7 +307,12 @@ pub(crate) async fn delete(ask: Ask) -> Result<Answer, Problem> {
             |groups| format!("; {groups} groups lose their offsets in it"),
         );
         let effect = format!(
-            "deletes {} records in {} partitions for good{groups}",
+            "deletes {}{} records in {} partitions for good{groups}",
+            if row.unknown > 0 && !ask.desk.peers().is_empty() {
+                "at least "
+            } else {
+                ""
+            },
             row.records,
             row.view.partitions.len()
         );

@@ -9,6 +9,7 @@
 
 pub(crate) mod fetch;
 mod layout;
+mod leaders;
 pub(crate) mod names;
 pub(crate) mod produce;
 pub(crate) mod read;

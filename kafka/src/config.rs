@@ -7,7 +7,8 @@
 
 use std::sync::Arc;
 
-use api::metadata::BrokerEndpoint;
+use api::error::PartitionError;
+use api::metadata::{BrokerEndpoint, Leader};
 use model::ids::BrokerId;
 use model::limits::{CONNECTION_REQUESTS_MAX, FETCH_BYTES_MAX, FRAME_BYTES_MAX};
 use model::meter::Gauge;
@@ -32,6 +33,8 @@ pub struct KafkaConfig {
     pub subscriptions: Arc<Gauge>,
     /// Host and port that clients of this listener are told for this broker; those in the metadata if `None`.
     pub advertised: Option<(String, u16)>,
+    /// The name of this listener. Clients are told the other brokers' listeners of the same name.
+    pub listener: String,
 }
 
 impl Default for KafkaConfig {
@@ -45,19 +48,39 @@ impl Default for KafkaConfig {
             broker: BrokerId::new(1),
             subscriptions: Arc::default(),
             advertised: None,
+            listener: String::new(),
         }
     }
 }
 
 impl KafkaConfig {
-    /// A broker as the clients of this listener reach it.
-    pub(crate) fn reachable(&self, mut endpoint: BrokerEndpoint) -> BrokerEndpoint {
+    /// A broker as the clients of this listener reach it; `None` if it has no such listener.
+    pub(crate) fn reachable(&self, mut endpoint: BrokerEndpoint) -> Option<BrokerEndpoint> {
         if let Some(advertised) = &self.advertised
             && endpoint.id == self.broker
         {
             (endpoint.host, endpoint.port) = advertised.clone();
+        } else if !endpoint.listeners.is_empty() {
+            let same = endpoint
+                .listeners
+                .iter()
+                .find(|one| one.name == self.listener)?;
+            (endpoint.host, endpoint.port) = (same.host.clone(), same.port);
         }
-        endpoint
+        Some(endpoint)
+    }
+
+    /// The leader that an error names, as the clients of this listener reach it.  spec: KIP-951
+    #[cold]
+    pub(crate) fn leader_in(&self, error: &PartitionError) -> Option<Box<Leader>> {
+        let PartitionError::LedBy(leader) = error else {
+            return None;
+        };
+        let endpoint = self.reachable(leader.endpoint.clone())?;
+        Some(Box::new(Leader {
+            endpoint,
+            epoch: leader.epoch,
+        }))
     }
 
     /// Checks the conditions that the rest of the crate relies on.

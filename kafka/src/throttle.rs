@@ -10,6 +10,7 @@ mod tests;
 
 use bytes::{Bytes, BytesMut};
 
+use crate::codec::produce::behind_partitions;
 use crate::codec::read::Reader;
 use crate::frame::PREFIX_BYTES;
 use crate::gather::{Exchange, Response};
@@ -63,6 +64,7 @@ fn place(frame: &[u8], api: &Api, version: i16) -> Option<usize> {
     let header = PREFIX_BYTES + CORRELATION_BYTES;
     let body = header + usize::from(api.has_tagged_response_header(version));
     match api.key {
+        ApiKey::Produce if api.is_flexible(version) => behind_partitions(frame, body, version).ok(),
         // The time is last, except for the empty tagged section.
         ApiKey::Produce
         | ApiKey::CreateDelegationToken

@@ -254,7 +254,7 @@ pub const TABLE: &[Api] = &[
         .note("the secret is not stored, so `hmac` holds only the id"),
     api(ApiKey::DeleteGroups, "DeleteGroups", (0, 3), Some(2), SMALL),
     api(ApiKey::ElectLeaders, "ElectLeaders", (0, 2), Some(2), BULK)
-        .note("a partition has one replica, which leads it"),
+        .note("preferred elections; an unclean one needs the command line"),
     api(ApiKey::IncrementalAlterConfigs, "IncrementalAlterConfigs", (0, 1), Some(1), SMALL)
         .note("of topics, brokers, groups and client metrics"),
     api(ApiKey::AlterPartitionReassignments, "AlterPartitionReassignments", (0, 1), Some(0), BULK)
@@ -350,7 +350,7 @@ const PAGE_TAIL: &str = "
 ## Not available
 
 - Two-phase commit of transactions (KIP-939).
-- Replication: a topic has one replica, on this broker.
+- Moving replicas between brokers (KIP-455).
 - Share groups (KIP-932).
 - SASL mechanism GSSAPI.
 - Message formats v0 and v1 (removed in Kafka 4.0 as well).

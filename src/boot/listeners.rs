@@ -128,6 +128,7 @@ pub(super) fn bind(
         let advertised = advertiser.find(listener.advertise.as_ref(), listener.address)?;
         let kafka = KafkaConfig {
             advertised: Some((advertised.host.clone(), advertised.port)),
+            listener: listener.name.clone(),
             ..kafka.clone()
         };
         Ok((

@@ -15,6 +15,7 @@ use api::partition::Isolation;
 use broker::audit::{Fault, Summary, Verifier};
 use clap::{Args, Subcommand};
 use crypto::signature::PublicKey;
+use kafka_wire::metadata_response::MetadataResponseTopic;
 use serde_json::{Value, json};
 
 use super::client::{Cluster, Creates};
@@ -263,7 +264,7 @@ fn read_topic(
     (from, until): (&str, &str),
     sink: Sink<'_>,
 ) -> Result<(), Failure> {
-    let plan = Reading {
+    let mut plan = Reading {
         from: position(from)?,
         upto: Some(position(until)?),
         partitions: vec![0],
@@ -274,9 +275,32 @@ fn read_topic(
     let topic = cluster
         .topic(AUDIT_TOPIC, Creates::Nothing)
         .map_err(explained)?;
+    if topic.partitions.len() > 1 {
+        plan.partitions = vec![own_partition(cluster, &topic)?];
+    }
     consume::read(cluster, &topic, &plan, &mut |event| match event {
         Event::Record(record) => sink(record.value.as_deref().unwrap_or_default()),
         Event::End { .. } => Ok(()),
+    })
+}
+
+/// Each broker of a cluster has a chain and a key of its own. The verbs read the chain of the broker that they connect to.
+fn own_partition(cluster: &mut Cluster, topic: &MetadataResponseTopic) -> Result<i32, Failure> {
+    let head: Value = serde_json::from_str(&head(cluster)?).unwrap_or_default();
+    let broker = &head["broker"];
+    output::remark(&format!(
+        "this is the audit log of broker {broker}; connect to each other broker for its own"
+    ));
+    let own = topic
+        .partitions
+        .iter()
+        .find(|one| one.replica_nodes.iter().any(|id| *broker == *id));
+    own.map(|one| one.partition_index).ok_or_else(|| {
+        Failure::new(
+            Kind::Unavailable,
+            format!("broker {broker} has no audit log yet"),
+        )
+        .fix("try again in a few seconds")
     })
 }
 

@@ -2,7 +2,8 @@
 //!
 //! Owns: the read position of each.
 //! Never: understands a record.
-//! Invariants: a partition is read from its log start to its high watermark before it is served;
+//! Invariants: a partition is read from its log start to its high watermark, and is served only when that has
+//! reached the end of the log at the election;
 //! one call reads a bounded part; a partition with unreadable records is closed, not served in
 //! part.
 //! Source: docs/design/kafka.md#classic-groups; docs/design/kafka.md#internal-topics.
@@ -28,13 +29,22 @@ pub(super) struct Load {
     log: LogId,
     pub(super) partition: TopicPartition,
     next: Offset,
-    /// A disk read is in flight.
+    /// The log end at the election.
+    end: Offset,
+    /// A disk read is in flight, or the high watermark has to rise.
     is_waiting: bool,
 }
 
+impl Load {
+    /// The last leader may have acknowledged records above the high watermark that this one has heard of.
+    fn is_complete(&self, high_watermark: Offset) -> bool {
+        high_watermark >= self.end
+    }
+}
+
 impl<G: Guest> Host<G> {
-    /// Coordinates a partition from now on, once its log is read; nothing happens the second time.
-    pub fn take_over(&mut self, partition: TopicPartition, log: LogId) {
+    /// Coordinates a partition from now on, once its log is committed and read up to `end`; nothing happens the second time.
+    pub fn take_over(&mut self, partition: TopicPartition, log: LogId, end: Offset) {
         if self.partitions.contains_key(&partition) {
             return;
         }
@@ -47,6 +57,7 @@ impl<G: Guest> Host<G> {
             log,
             partition,
             next: Offset::ZERO,
+            end,
             is_waiting: false,
         });
     }
@@ -56,19 +67,20 @@ impl<G: Guest> Host<G> {
         self.loads.iter().any(|load| !load.is_waiting)
     }
 
-    /// Resumes a load whose disk read has completed.
+    /// Resumes a load after a disk read or a rise of the high watermark.
     pub fn handle_readable(&mut self, log: LogId) {
         for load in self.loads.iter_mut().filter(|load| load.log == log) {
             load.is_waiting = false;
         }
     }
 
-    /// Replays a bounded part of the loading partitions; `true` if that finished them.
+    /// Replays a bounded part of the loading partitions; `true` if that finished one.
     pub fn load(&mut self, now: Now, store: &mut Store, topics: &dyn Topics) -> bool {
+        let before = self.loads.len();
         for _ in 0..STEPS_MAX {
             let at = self.loads.iter().position(|load| !load.is_waiting);
             let Some(load) = at.and_then(|at| self.loads.remove(at)) else {
-                return false;
+                break;
             };
             debug_assert!(
                 self.loads
@@ -76,13 +88,10 @@ impl<G: Guest> Host<G> {
                     .all(|other| other.partition != load.partition),
                 "a partition has one load"
             );
-            match self.load_step(now, load, store, topics) {
-                Some(load) => self.loads.push_back(load),
-                None if self.loads.is_empty() => return true,
-                None => {}
-            }
+            let unfinished = self.load_step(now, load, store, topics);
+            self.loads.extend(unfinished);
         }
-        false
+        self.loads.len() < before
     }
 
     /// One read of one load; `None` once it is complete or cannot be. A step that reads nothing below the high
@@ -105,6 +114,12 @@ impl<G: Guest> Host<G> {
         };
         let from = load.next.max(bounds.log_start);
         if from >= upto {
+            if !load.is_complete(upto) {
+                return Some(Load {
+                    is_waiting: true,
+                    ..load
+                });
+            }
             self.finish_load(now, load.partition, topics);
             debug_assert!(
                 self.check(load.partition).is_ok(),

@@ -151,8 +151,8 @@ fn write(host: &mut Host<Diary>, number: u32, ticket: u64) -> WriteId {
 fn commands_reach_a_guest_when_its_partition_is_read_to_the_end() {
     let mut host = host(0);
     send(&mut host, 0, 1);
-    host.take_over(partition(0), LogId(3));
-    host.take_over(partition(0), LogId(3));
+    host.take_over(partition(0), LogId(3), model::offset::Offset::ZERO);
+    host.take_over(partition(0), LogId(3), model::offset::Offset::ZERO);
     send(&mut host, 0, 2);
     host.finish_load(at(0), partition(0), &NoTopics);
     write(&mut host, 0, 3);
@@ -172,7 +172,7 @@ fn commands_reach_a_guest_when_its_partition_is_read_to_the_end() {
 #[test]
 fn a_partition_that_is_given_up_is_not_read_on() {
     let mut host = host(0);
-    host.take_over(partition(0), LogId(3));
+    host.take_over(partition(0), LogId(3), model::offset::Offset::ZERO);
     assert!(host.can_load());
     host.unload(partition(0));
     assert!(!host.can_load());

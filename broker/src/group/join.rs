@@ -175,6 +175,10 @@ impl Group {
             Phase::CompletingRebalance if is_same => {
                 self.supersede(effects, &id, GroupError::RebalanceInProgress);
                 self.pending_sync.insert(id.clone());
+                if !self.sync_phase.is_set() {
+                    // The timer passed while every member waited for the assignment to be committed.
+                    self.set_sync_timer(effects, now.instant);
+                }
                 self.answer_present(effects, now, origin, &id);
             }
             Phase::Stable if is_same && !is_leader => {

@@ -79,7 +79,7 @@ impl Group {
             });
     }
 
-    fn set_sync_timer(&mut self, effects: &mut Effects, now: Instant) {
+    pub(super) fn set_sync_timer(&mut self, effects: &mut Effects, now: Instant) {
         debug_assert!(!self.sync_phase.is_set(), "a sync phase is never extended");
         let due = now.after(self.rebalance_timeout());
         let group = &self.name;

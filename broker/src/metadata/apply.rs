@@ -360,7 +360,10 @@ impl Step {
             .image
             .topic_by_name(name)
             .ok_or(MetadataError::UnknownTopic)?;
-        check_growth(topic)?;
+        // Each broker adds its own partition of the audit log. A client is refused when its change is planned.
+        if name != api::audit::AUDIT_TOPIC {
+            check_growth(topic)?;
+        }
         if topic.partitions.len() != old as usize {
             let now = topic.partitions.len();
             let what = format!("topic {name} has {now} partitions by now, not {old}");

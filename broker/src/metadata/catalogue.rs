@@ -13,7 +13,7 @@ use api::metadata::{BrokerEndpoint, TopicKey, TopicView};
 use api::mirror::MirroredTopic;
 use api::replication::ReplicationView;
 use bytes::Bytes;
-use model::ids::{PartitionId, ShardId};
+use model::ids::{BrokerId, ShardId, TopicPartition};
 
 use super::codec::encode_image;
 use super::view::{replication_view, topic_view};
@@ -44,9 +44,27 @@ impl Catalogue for Image {
         topics.collect()
     }
 
-    fn owner(&self, topic: &TopicKey, partition: PartitionId, shards: u16) -> Option<ShardId> {
-        let topic = self.resolve(topic)?;
-        Some(shard_of(topic.id, partition, shards))
+    fn owner(&self, tp: TopicPartition, shards: u16) -> Option<(BrokerId, ShardId)> {
+        let leader = self.partition(tp)?.leader?;
+        let profile = self
+            .broker(leader)
+            .and_then(|broker| broker.profile.as_ref());
+        Some((
+            leader,
+            shard_of(
+                tp.topic,
+                tp.partition,
+                profile.map_or(shards, |profile| profile.cores),
+            ),
+        ))
+    }
+
+    fn members(&self) -> Vec<(BrokerId, u16)> {
+        let members = self.registrations().filter_map(|broker| {
+            let (id, cores) = (broker.id(), broker.profile.as_ref()?.cores);
+            Some((id, if self.is_active(id) { cores } else { 0 }))
+        });
+        members.collect()
     }
 
     fn brokers(&self) -> Vec<BrokerEndpoint> {

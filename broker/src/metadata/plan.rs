@@ -257,6 +257,14 @@ fn plan_added(
         .partitions
         .first()
         .map_or(1, |state| state.replicas.len());
+    if let Some(first) = topic.mirror().and(topic.partitions.first()) {
+        // A mirror writes only to partitions of its own broker.
+        return Ok((
+            name.clone(),
+            vec![first.replicas.clone(); count as usize],
+            old,
+        ));
+    }
     if manual.is_empty() {
         let brokers = image.broker_ids().count();
         let replicas = u16::try_from(width.min(brokers)).unwrap_or(u16::MAX);

@@ -31,10 +31,16 @@ pub fn metadata_view(image: &Image, config: &BrokerConfig, filter: &TopicFilter)
             .map(|key| (key.clone(), describe_topic(image, key)))
             .collect(),
     };
+    // Clients take an empty list for a failed cluster, so a fenced broker that knows no other names itself.
+    let is_last = image.brokers().next().is_none();
+    let endpoints = image.registrations().map(|broker| broker.endpoint.clone());
+    let (brokers, fenced) =
+        endpoints.partition(|one| image.is_active(one.id) || is_last && one.id == config.broker);
     MetadataView {
         cluster_id: config.cluster_id.clone(),
         controller: image.controller(config.broker),
-        brokers: image.brokers().cloned().collect(),
+        brokers,
+        fenced,
         topics,
     }
 }

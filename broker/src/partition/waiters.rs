@@ -119,7 +119,15 @@ impl Waiters {
         };
         let most = limits::FETCHES_PER_CONNECTION_MAX;
         let own = self.fetches.range(with(0)..=with(u64::MAX));
-        self.has_room_for_lookup() && own.take(most).count() < most
+        // The broker fetches for many guests under its own name.
+        self.has_room_for_lookup() && (own.take(most).count() < most || origin.caller.is_broker())
+    }
+
+    /// Whether a marker of this producer waits for its answer.
+    #[must_use]
+    pub fn has_marker_of(&self, id: ProducerId) -> bool {
+        let mut all = self.markers.iter().chain(&self.appends);
+        all.any(|one| matches!(one.target, AppendTarget::Marker { producer, .. } if producer == id))
     }
 
     /// Whether one more deletion may park.

@@ -75,8 +75,8 @@ impl Shard {
     pub(super) fn load_groups(&mut self, now: Now) {
         let topics = ImageTopics(&self.image, &self.config.broker);
         if self.groups.load(now, &mut self.store, &topics) {
-            // Topics may have been deleted before the load. This scans every group, so it does not
-            // run per partition.
+            // Topics may have been deleted before the load. Another load may wait for replicas for long, so
+            // this does not wait for the last one.
             self.groups.guest_mut().retain_topics(&topics);
         }
         self.transactions.load(now, &mut self.store, &topics);
@@ -95,7 +95,7 @@ impl Shard {
 
     pub(super) fn tell_group(&mut self, now: Now, origin: Origin, command: GroupCommand) {
         match self.partition_of_group(command.group()) {
-            Some(partition) => {
+            Some(partition) if !self.lacks_lease(now, partition) => {
                 let place = Place {
                     now,
                     origin,
@@ -104,8 +104,15 @@ impl Shard {
                 let topics = ImageTopics(&self.image, &self.config.broker);
                 self.groups.handle_command(place, command, &topics);
             }
-            None => self.reply(origin, command.refused(GroupError::NotAvailable)),
+            Some(_) | None => self.reply(origin, command.refused(GroupError::NotAvailable)),
         }
+    }
+
+    /// Whether another broker may coordinate this partition by now, so that the state here is stale.
+    pub(super) fn lacks_lease(&self, now: Now, partition: TopicPartition) -> bool {
+        self.directory
+            .log_of(partition)
+            .is_some_and(|log| !self.has_lease(now, log))
     }
 
     pub(super) fn handle_coordinator_command(
@@ -120,7 +127,7 @@ impl Shard {
             }
             CoordinatorCommand::FindTransaction { id } => {
                 if self.image.topic_by_name(TRANSACTIONS_TOPIC).is_none() {
-                    return self.make_transactions_topic(now, origin);
+                    return self.make_transactions_topic(now, origin, id);
                 }
                 CoordinatorReply::Found(self.find_coordinator(self.partition_of_transaction(id)))
             }
@@ -138,7 +145,7 @@ impl Shard {
     }
 
     /// Creates the transaction state topic on first use.
-    fn make_transactions_topic(&mut self, now: Now, origin: Origin) {
+    fn make_transactions_topic(&mut self, now: Now, origin: Origin, id: &str) {
         debug_assert!(
             self.image.topic_by_name(TRANSACTIONS_TOPIC).is_none(),
             "the topic is created only on first use"
@@ -150,16 +157,19 @@ impl Shard {
         match specs {
             Ok(specs) => {
                 let command = MetadataCommand::CreateTopics(specs);
-                self.propose(now, command, Pending::TransactionsTopic(origin));
+                self.propose(
+                    now,
+                    command,
+                    Pending::TransactionsTopic(origin, id.to_owned()),
+                );
             }
-            Err(_) => self.reply_transactions_topic(origin),
+            Err(_) => self.reply_transactions_topic(origin, id),
         }
     }
 
     /// Answers the lookup that waited for the creation of the transaction state topic.
-    pub(super) fn reply_transactions_topic(&mut self, origin: Origin) {
-        // Every partition of it is on this broker: any id will do.
-        let found = self.find_coordinator(self.partition_of_transaction(""));
+    pub(super) fn reply_transactions_topic(&mut self, origin: Origin, id: &str) {
+        let found = self.find_coordinator(self.partition_of_transaction(id));
         self.reply(origin, CoordinatorReply::Found(found));
     }
 
@@ -176,11 +186,9 @@ impl Shard {
         &self,
         keeper: Option<TopicPartition>,
     ) -> Result<BrokerEndpoint, GroupError> {
-        let own = self.config.broker.broker;
-        let endpoint = self.image.brokers().find(|endpoint| endpoint.id == own);
-        endpoint
-            .filter(|_| keeper.is_some())
-            .cloned()
+        let leader = keeper.and_then(|keeper| self.leader_of(keeper));
+        leader
+            .map(|leader| leader.endpoint)
             .ok_or(GroupError::NotAvailable)
     }
 
@@ -220,6 +228,7 @@ impl Shard {
             "writes in flight get their real outcome first"
         );
         self.abandon_joins();
+        self.abandon_relays(now);
         self.groups.unload_all();
         self.transactions.unload_all();
         self.react(now);

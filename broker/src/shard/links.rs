@@ -240,7 +240,7 @@ impl Shard {
                 if channel.asks.len() >= ASKS_MAX || !channel.asks.insert(ticket) {
                     return Err("it sent too many requests, or one twice");
                 }
-                self.handle_peer_ask(now, Asker { link, ticket }, payload);
+                self.handle_peer_ask(now, Asker { link, ticket }, &payload);
             }
             (false, Message::Subscribe(asked)) => self.handle_subscribe(now, link, asked)?,
             (false, Message::Ack(stream, marks)) => self.handle_ack(now, link, stream, marks)?,

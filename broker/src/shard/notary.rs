@@ -1,4 +1,4 @@
-//! The notary: the core that owns the partition of `__audit` writes the chain.
+//! The notary: the core that owns this broker's partition of `__audit` writes the chain.
 //!
 //! Owns: the end of the chain, the appends that are not durable yet, when a head is signed.
 //! Never: reads more of the log than its last batch.
@@ -11,13 +11,12 @@ use std::time::Duration;
 
 use api::audit::{AUDIT_TOPIC, AuditEntry, AuditError};
 use api::error::AppendError;
-use api::metadata::TopicKey;
 use api::{AuditCommand, AuditReply, Origin};
 use bytes::{Bytes, BytesMut};
 use model::batch::{BatchBuilder, Batches, NewRecord, Records};
-use model::ids::{PartitionId, ShardId};
+use model::ids::{PartitionId, ShardId, TopicPartition};
 use model::offset::Offset;
-use model::time::Now;
+use model::time::{Instant, Now};
 use storage::{LogId, ReadBudget, ReadOutcome};
 
 use super::proposals::Pending;
@@ -33,6 +32,10 @@ pub(super) const SERIES: u64 = 2;
 const SIGN_AFTER: Duration = Duration::from_secs(10);
 /// A head is signed as soon as this many records are unsigned.
 const UNSIGNED_MAX: u64 = 1_000;
+/// How long changes wait for the broker's partition to be added or led, before they are refused.
+const PARTITION_WAIT_MAX: Duration = Duration::from_secs(5);
+/// The pause between two proposals of that partition.
+const PROPOSAL_PAUSE: Duration = Duration::from_millis(250);
 
 /// The state of the notary. It stays empty on the other cores.
 #[derive(Debug, Default)]
@@ -43,14 +46,66 @@ pub(super) struct Notary {
     writes: BTreeMap<WriteId, (Option<Origin>, Option<String>)>,
     appends: u64,
     is_signing_due: bool,
+    /// Since when the broker's partition is missing.
+    missing_since: Option<Instant>,
+    proposed_at: Option<Instant>,
 }
 
 impl Shard {
     /// The core that writes the chain.
     pub(super) fn notary_shard(&self) -> ShardId {
-        let topic = self.image.topic_by_name(AUDIT_TOPIC);
-        topic.map_or(self.config.shard, |topic| {
-            shard_of(topic.id, PartitionId::new(0), self.config.shards)
+        self.audit_partition().map_or(self.config.shard, |tp| {
+            shard_of(tp.topic, tp.partition, self.config.shards)
+        })
+    }
+
+    /// Each broker signs a chain of its own, in a partition that no other broker leads.
+    fn audit_partition(&self) -> Option<TopicPartition> {
+        let topic = self.image.topic_by_name(AUDIT_TOPIC)?;
+        let own = [self.config.broker.broker];
+        let (index, _) = (0..)
+            .zip(&topic.partitions)
+            .find(|(_, state)| state.replicas == own)?;
+        Some(TopicPartition {
+            topic: topic.id,
+            partition: PartitionId::new(index),
+        })
+    }
+
+    /// The log of the chain. A broker that has joined a cluster adds its partition first.
+    fn audit_log(&mut self, now: Now) -> Result<LogId, AuditError> {
+        let own = self.audit_partition();
+        if let Some(log) = own.and_then(|tp| self.directory.log_of(tp)) {
+            self.notary.missing_since = None;
+            return Ok(log);
+        }
+        if !self.image.is_clustered() {
+            return Err(AuditError::Unavailable);
+        }
+        let broker = self.config.broker.broker;
+        let is_due = self
+            .notary
+            .proposed_at
+            .is_none_or(|at| now.instant.since(at) >= PROPOSAL_PAUSE);
+        if let Some(topic) = self.image.topic_by_name(AUDIT_TOPIC)
+            && own.is_none()
+            && is_due
+            && self.image.is_active(broker)
+        {
+            // The command names the present count, so a repetition adds nothing.
+            let count = u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX);
+            let added = vec![(topic.name.clone(), vec![vec![broker]], count)];
+            self.notary.proposed_at = Some(now.instant);
+            self.propose(
+                now,
+                MetadataCommand::CreatePartitions(added),
+                Pending::AuditHead,
+            );
+        }
+        let since = *self.notary.missing_since.get_or_insert(now.instant);
+        Err(match now.instant.since(since) < PARTITION_WAIT_MAX {
+            true => AuditError::Loading,
+            false => AuditError::Unavailable,
         })
     }
 
@@ -140,10 +195,7 @@ impl Shard {
             Phase::Running,
             "a stopping shard does not extend the chain"
         );
-        let topic = TopicKey::Name(AUDIT_TOPIC.to_owned());
-        let log = self
-            .locate(&topic, PartitionId::new(0))
-            .map_err(|_| AuditError::Unavailable)?;
+        let log = self.audit_log(now)?;
         debug_assert_eq!(
             self.notary_shard(),
             self.config.shard,

@@ -121,7 +121,8 @@ impl Shard {
         }
     }
 
-    fn ask_for_producer_ids(&mut self, now: Now) {
+    /// Reserves the next block if the present one is running out.
+    pub(super) fn ask_for_producer_ids(&mut self, now: Now) {
         if self.producer_ids.wants_block() {
             debug_assert!(
                 !self.producer_ids.is_asking,

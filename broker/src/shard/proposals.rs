@@ -51,14 +51,14 @@ pub(super) enum Pending {
     AclsCreated(Origin, Vec<Planned<()>>),
     /// The entries that each filter matched.
     AclsDeleted(Origin, Vec<Vec<Acl>>),
-    /// No request waits: the next head replaces one that is lost.
+    /// No request waits: the notary repeats a proposal that is lost.
     AuditHead,
     Quotas(Origin, Vec<Planned<()>>),
     Users(Origin, Vec<Planned<()>>),
     Mirror(Origin),
     Invitation(Origin),
     /// A client looks for the coordinator of a transaction.
-    TransactionsTopic(Origin),
+    TransactionsTopic(Origin, String),
     /// With the answer that is given once the change is committed.
     Token(Origin, TokenReply),
     Electing(Origin, Electing),
@@ -244,7 +244,7 @@ impl Shard {
 
     fn answer_failed(&mut self, pending: Pending, error: &MetadataError) {
         let count = match &pending {
-            Pending::AutoCreate(..) | Pending::TransactionsTopic(_) | Pending::ProducerIds => 0,
+            Pending::AutoCreate(..) | Pending::TransactionsTopic(..) | Pending::ProducerIds => 0,
             Pending::Quorum(_)
             | Pending::Token(..)
             | Pending::Mirror(_)
@@ -274,7 +274,7 @@ impl Shard {
         match pending {
             Pending::Electing(origin, step) => self.finish_electing(origin, step, outcome),
             Pending::AutoCreate(origin, filter) => self.reply_metadata(origin, &filter),
-            Pending::TransactionsTopic(origin) => self.reply_transactions_topic(origin),
+            Pending::TransactionsTopic(origin, id) => self.reply_transactions_topic(origin, &id),
             Pending::Create(origin, topics) => {
                 let (image, config) = (&self.image, &self.config.broker);
                 let answer = topics.into_iter().map(|(topic, planned)| {

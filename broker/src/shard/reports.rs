@@ -69,7 +69,13 @@ impl Shard {
                     self.sync_topics(now);
                 }
             }
-            Notice::Lease(until) => self.peers.lease = until,
+            Notice::Lease(until) => {
+                self.peers.lease = until;
+                if self.phase == Phase::Running {
+                    // A block in reserve lets producers start while there is no quorum.
+                    self.ask_for_producer_ids(now);
+                }
+            }
             Notice::Answer { id, answer } => self.handle_session_answer(now, id, *answer),
             Notice::Probe => {
                 let reports = &self.peers.reports;

@@ -29,6 +29,13 @@ impl Shard {
                 let rows = rows.filter_map(|(partition, log)| self.row(partition, log));
                 SurveyReply::Partitions(rows.collect())
             }
+            SurveyCommand::Replicas { after, .. } => {
+                let page = self.replicas_after(after, SURVEY_ROWS_MAX).into_iter();
+                SurveyReply::Partitions(page.filter_map(|(tp, log)| self.row(tp, log)).collect())
+            }
+            SurveyCommand::Remote { broker, survey } => {
+                return self.relay_survey(now, origin, broker, *survey);
+            }
             SurveyCommand::Bytes { places, .. } => {
                 let places = places.into_iter().take(SURVEY_ROWS_MAX);
                 let bytes = places.map(|(partition, offset)| {
@@ -80,18 +87,31 @@ impl Shard {
     }
 
     fn row(&self, tp: TopicPartition, log: LogId) -> Option<PartitionRow> {
-        let partition = self.directory.get(log)?;
-        debug_assert_eq!(partition.tp, tp, "a row describes its own partition");
-        let visible = partition.visible(&self.store)?;
+        debug_assert_eq!(
+            self.replica_log(tp),
+            Some(log),
+            "a row describes its own partition"
+        );
+        let (log_start, high_watermark) = match self.visible(log) {
+            Some(visible) => (visible.log_start, visible.high_watermark),
+            None => (
+                self.store.bounds(log)?.log_start,
+                self.store.committed_upto(log)?,
+            ),
+        };
         let extent = self.store.extent(log)?;
         Some(PartitionRow {
             partition: tp,
-            log_start: visible.log_start,
-            high_watermark: visible.high_watermark,
+            log_start,
+            high_watermark,
             compacted_upto: self.store.compacted_upto(log),
             bytes: extent.bytes,
             newest: extent.newest,
-            traffic: partition.traffic,
+            traffic: self
+                .directory
+                .get(log)
+                .map(|led| led.traffic)
+                .unwrap_or_default(),
         })
     }
 }

@@ -1,53 +1,69 @@
 //! Transactions of a shard: partitions that ask whether they may take records, markers that they write, and their coordinator.
 //!
-//! Owns: the shard's unanswered commands to other partitions, and the requests that wait for them.
+//! Owns: the requests that wait for a coordinator's confirmation; the rules for writing a marker.
 //! Never: knows the rules of a transaction; `txn` does.
 //! Invariants: the first record of a producer in a transaction enters a partition only after the
-//! coordinator confirmed it, and answers and markers of one coordinator arrive in the order in
-//! which it made them: no record follows the marker of its transaction.
-//! Source: docs/design/kafka.md#transactions; docs/design/kafka.md#transactions; KIP-890.
+//! coordinator confirmed it, and a confirmation that may be older than a marker does not count: no record follows the marker
+//! of its transaction.
+//! Source: docs/design/kafka.md#transactions; docs/design/failover.md#transactions; KIP-890.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::error::{AppendError, GroupError, MetadataError, PartitionError, TransactionError};
 use api::metadata::TopicKey;
 use api::partition::EndTransaction;
 use api::transaction::{Enrolment, Identity, Join, Membership, NamedPartition, TransactionCommand};
-use api::{
-    AuditReply, Caller, Command, GroupCommand, Origin, PartitionCommand, PartitionReply,
-    QuotaReply, Reply, Ticket, TransactionReply,
-};
+use api::{GroupCommand, Origin, PartitionCommand, PartitionReply, Reply, TransactionReply};
 use model::batch::{BatchInfo, Marker, Outcome};
-use model::ids::{ProducerId, TopicPartition};
+use model::ids::{ProducerEpoch, ProducerId, TopicPartition};
 use model::limits::WAITERS_PER_PARTITION_MAX;
-use model::offset::Offset;
+use model::offset::{LeaderEpoch, Offset};
 use model::time::Now;
 use storage::{Admit, LogId};
 
+use super::Shard;
 use super::append::Candidate;
+use super::errands::Purpose;
 use super::groups::ImageTopics;
-use super::{Output, Shard};
 use crate::coordinator::Place;
+use crate::errand::Answer;
 use crate::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, group_partition};
 use crate::partition::{AppendTarget, AppendWaiter};
 use crate::txn::{Asked, Marked, Marking};
 
-/// A command that this shard sent to a partition or a coordinator.
-#[derive(Debug)]
-enum Errand {
-    /// Whether a producer's transaction has a partition.
-    Join((LogId, Identity), Enrolment),
-    /// A marker.
-    Marker(Marked),
+/// The producers that wait to enter a partition.
+#[derive(Debug, Default)]
+pub(super) struct Joins {
+    open: BTreeMap<(LogId, Identity), Joining>,
+    parked: usize,
+    /// Producers whose batch with sequence zero was refused, and will come again.
+    unstarted: BTreeSet<(LogId, Identity)>,
 }
 
-/// The shard's unanswered commands.
-#[derive(Debug, Default)]
-pub(super) struct Errands {
-    waiting: BTreeMap<Ticket, Errand>,
-    last: u64,
-    joins: BTreeMap<(LogId, Identity), Vec<Parked>>,
-    parked: usize,
+impl Joins {
+    fn note_start(&mut self, place: (LogId, Identity), result: Result<(), TransactionError>) {
+        match result {
+            Ok(()) => self.unstarted.remove(&place),
+            Err(_) => self.unstarted.insert(place),
+        };
+        if self.unstarted.len() > WAITERS_PER_PARTITION_MAX {
+            self.unstarted.pop_first();
+        }
+    }
+}
+
+fn first_sequence(info: &BatchInfo) -> u32 {
+    let sequence = info.producer.and_then(|writer| writer.base_sequence);
+    sequence.map_or(0, |first| first.get())
+}
+
+/// A question to a coordinator, and the requests that wait for its answer.
+#[derive(Debug)]
+struct Joining {
+    join: Join,
+    parked: Vec<Parked>,
+    /// A marker of the producer has come since the question left. Markers and answers take different links.
+    is_overtaken: bool,
 }
 
 /// A request that waits until its partition is in the transaction of its producer.
@@ -83,7 +99,7 @@ impl Shard {
             Entrance::Open => self.admit(now, origin, candidate),
             Entrance::Asks(producer) => {
                 let parked = Parked::Append(origin, Box::new(candidate));
-                self.ask_to_join(log, (producer, membership), parked);
+                self.ask_to_join(now, log, (producer, membership), parked);
             }
         }
     }
@@ -106,7 +122,7 @@ impl Shard {
 
     /// Whether the log knows an open transaction of this producer, or a newer epoch of it.
     fn is_in(&self, log: LogId, producer: Identity) -> bool {
-        if self.errands.joins.contains_key(&(log, producer)) {
+        if self.joins.open.contains_key(&(log, producer)) {
             return false;
         }
         let known = self.store.producer(log, producer.id);
@@ -118,6 +134,7 @@ impl Shard {
 
     fn ask_to_join(
         &mut self,
+        now: Now,
         log: LogId,
         (producer, membership): (Identity, Option<&Membership>),
         parked: Parked,
@@ -126,7 +143,7 @@ impl Shard {
             !self.is_in(log, producer),
             "a producer joins a partition once per transaction"
         );
-        let is_full = self.errands.parked >= WAITERS_PER_PARTITION_MAX;
+        let is_full = self.joins.parked >= WAITERS_PER_PARTITION_MAX;
         let is_internal = self.directory.get(log).is_some_and(|one| one.is_internal);
         if is_internal && !self.store.may_begin_transaction(log) {
             // Consumers of this partition rely on the markers.
@@ -143,28 +160,58 @@ impl Shard {
             return self.refuse_parked(parked, refused.unwrap_or(TransactionError::NotAvailable));
         };
         debug_assert!(
-            self.errands.joins.len() <= self.errands.parked,
+            self.joins.open.len() <= self.joins.parked,
             "every join has a parked request"
         );
-        self.errands.parked += 1;
+        self.joins.parked += 1;
         debug_assert!(
-            self.errands.parked <= WAITERS_PER_PARTITION_MAX,
+            self.joins.parked <= WAITERS_PER_PARTITION_MAX,
             "parked requests are bounded"
         );
-        let waiting = self.errands.joins.entry((log, producer)).or_default();
-        waiting.push(parked);
-        if waiting.len() > 1 {
-            return;
+        match self.joins.open.get_mut(&(log, producer)) {
+            Some(joining) => joining.parked.push(parked),
+            None => {
+                let join = Join {
+                    membership: membership.clone(),
+                    producer,
+                    partition,
+                    known: None,
+                };
+                self.send_join(now, log, join, vec![parked]);
+            }
         }
-        let join = TransactionCommand::Join(Join {
-            membership: membership.clone(),
-            producer,
-            partition,
-        });
-        self.ask(
-            Errand::Join((log, producer), membership.enrolment),
-            join.into(),
+    }
+
+    fn send_join(&mut self, now: Now, log: LogId, mut join: Join, parked: Vec<Parked>) {
+        debug_assert!(!parked.is_empty(), "a request waits for the answer");
+        if self.image.is_clustered() {
+            let topic = self.directory.get(log).map(|led| led.tp.topic);
+            join.known = topic.zip(Some(self.coordinator_epoch(&join.membership.id)));
+        }
+        let (producer, command) = (join.producer, TransactionCommand::Join(join.clone()));
+        let before = self.joins.open.insert(
+            (log, producer),
+            Joining {
+                join,
+                parked,
+                is_overtaken: false,
+            },
         );
+        debug_assert!(before.is_none(), "a producer has one question at a time");
+        self.ask(now, Purpose::Join(log, producer), command.into());
+    }
+
+    fn coordinator_epoch(&self, id: &str) -> LeaderEpoch {
+        let state = self
+            .partition_of_transaction(id)
+            .and_then(|tp| self.image.partition(tp));
+        state.map_or(LeaderEpoch::ZERO, |state| state.leader_epoch)
+    }
+
+    /// Whether a later coordinator than that of this epoch has written a marker for the producer.
+    fn is_deposed(&self, log: LogId, producer: ProducerId, coordinator_epoch: i32) -> bool {
+        let known = self.store.producer(log, producer);
+        known.is_some_and(|known| known.coordinator_epoch > Some(coordinator_epoch))
     }
 
     fn name_of(&self, log: LogId) -> Option<NamedPartition> {
@@ -173,79 +220,48 @@ impl Shard {
         Some((topic.name.clone(), tp.partition))
     }
 
-    fn ask(&mut self, errand: Errand, command: Command) {
-        debug_assert_eq!(
-            matches!(errand, Errand::Marker(_)),
-            matches!(
-                command,
-                Command::Partition(PartitionCommand::EndTransaction(_))
-            ),
-            "an errand matches the reply to its command"
-        );
-        self.errands.last += 1;
-        let ticket = Ticket(self.errands.last);
-        debug_assert_ne!(
-            ticket,
-            Ticket(0),
-            "ticket zero is for commands without an errand"
-        );
+    /// Takes the coordinator's answer to a join.
+    pub(super) fn joined(&mut self, now: Now, place: (LogId, Identity), answer: &Answer) {
+        let (log, producer) = place;
         debug_assert!(
-            !self.errands.waiting.contains_key(&ticket),
-            "a ticket is used once"
+            self.joins.open.contains_key(&place),
+            "an abandoned join gets no answer"
         );
-        self.errands.waiting.insert(ticket, errand);
-        let caller = Caller::broker(self.config.shard);
-        let origin = Origin { caller, ticket };
-        let command = Box::new(command);
-        self.outputs.push_back(Output::Ask { origin, command });
-    }
-
-    /// Handles the reply to one of the shard's own commands.
-    pub(super) fn handle_answered(&mut self, now: Now, ticket: Ticket, reply: Reply) {
-        if let Reply::Quota(QuotaReply::Kept { keeper, left }) = reply {
-            return self.quotas.learn(now.instant, keeper, &left);
-        }
-        if let Reply::Audit(AuditReply::Appended(result)) = reply {
-            return self.handle_audited(now, result);
-        }
-        match (self.errands.waiting.remove(&ticket), reply) {
-            (
-                Some(Errand::Join(place, enrolment)),
-                Reply::Transaction(TransactionReply::Done(result)),
-            ) => {
-                self.joined(now, place, enrolment, result);
+        let Some(Joining {
+            join,
+            parked,
+            is_overtaken,
+        }) = self.joins.open.remove(&place)
+        else {
+            return;
+        };
+        let is_stale = join
+            .known
+            .is_some_and(|(_, epoch)| self.is_deposed(log, producer.id, epoch.to_wire()));
+        let result = match answer {
+            Answer::Reply(Reply::Transaction(TransactionReply::Done(result))) if !is_stale => {
+                *result
             }
-            (
-                Some(Errand::Marker(marked)),
-                Reply::Partition(PartitionReply::TransactionEnded(result)),
-            ) => self
-                .transactions
-                .guest_mut()
-                .handle_marked(now, &marked, result),
-            // Ignore a reply that matches no pending command.
-            _ => {}
+            Answer::Reply(_) | Answer::Declined | Answer::Unknown => {
+                Err(TransactionError::NotAvailable)
+            }
+        };
+        if result.is_ok() && is_overtaken {
+            return self.send_join(now, log, join, parked);
         }
-    }
-
-    fn joined(
-        &mut self,
-        now: Now,
-        place: (LogId, Identity),
-        enrolment: Enrolment,
-        result: Result<(), TransactionError>,
-    ) {
-        let parked = self.errands.joins.remove(&place).unwrap_or_default();
-        debug_assert!(
-            !parked.is_empty() || self.phase == super::Phase::Stopped,
-            "only a stop takes requests from their join"
-        );
-        self.errands.parked -= parked.len();
+        let enrolment = join.membership.enrolment;
+        self.joins.parked -= parked.len();
         debug_assert_eq!(
-            self.errands.joins.is_empty(),
-            self.errands.parked == 0,
+            self.joins.open.is_empty(),
+            self.joins.parked == 0,
             "the count mirrors the joins"
         );
         for parked in parked {
+            if let Parked::Append(_, candidate) = &parked
+                && first_sequence(&candidate.info) == 0
+            {
+                self.joins.note_start(place, result);
+            }
             match (result, parked) {
                 (Ok(()), Parked::Append(origin, candidate)) => {
                     match self.check_first_sequence(place, enrolment, &candidate.info) {
@@ -278,10 +294,11 @@ impl Shard {
             Some((producer.id, producer.epoch)),
             "the coordinator confirmed this batch's producer"
         );
-        let sequence = info.producer.and_then(|writer| writer.base_sequence);
-        let got = sequence.map_or(0, |first| first.get());
+        let got = first_sequence(info);
+        let is_from_zero =
+            enrolment == Enrolment::Implicit || self.joins.unstarted.contains(&(log, producer));
         let is_new = self.store.producer(log, producer.id).is_none();
-        match enrolment == Enrolment::Implicit && is_new && got != 0 {
+        match is_from_zero && is_new && got != 0 {
             true => Err(AppendError::OutOfOrder { expected: 0, got }),
             false => Ok(()),
         }
@@ -297,19 +314,27 @@ impl Shard {
         }
     }
 
-    /// At shutdown, redirects the requests that wait for a coordinator to another broker.
+    /// Refuses the requests that wait for a coordinator in partitions that this core serves no more.
     pub(super) fn abandon_joins(&mut self) {
-        debug_assert_eq!(
-            self.errands.joins.values().map(Vec::len).sum::<usize>(),
-            self.errands.parked,
-            "the count mirrors the joins"
+        debug_assert!(
+            self.joins.open.len() <= self.joins.parked,
+            "every join has a parked request"
         );
-        while let Some((_, parked)) = self.errands.joins.pop_first() {
-            for parked in parked {
-                self.refuse_parked(parked, TransactionError::NotAvailable);
-            }
+        let is_over =
+            |log| self.phase != super::Phase::Running || self.directory.get(log).is_none();
+        let over: BTreeMap<_, _> = self
+            .joins
+            .open
+            .extract_if(.., |(log, _), _| is_over(*log))
+            .collect();
+        if over.is_empty() {
+            return;
         }
-        self.errands.parked = 0;
+        self.forget_errands(|purpose| matches!(purpose, Purpose::Join(log, producer) if over.contains_key(&(*log, *producer))));
+        for parked in over.into_values().flat_map(|joining| joining.parked) {
+            self.joins.parked -= 1;
+            self.refuse_parked(parked, TransactionError::NotAvailable);
+        }
     }
 
     /// Offsets that a transaction commits reach their group once its partition is in the transaction.
@@ -328,7 +353,7 @@ impl Shard {
         match log {
             Some(log) if !self.is_in(log, producer) => {
                 let parked = Parked::Commit(origin, command);
-                self.ask_to_join(log, (producer, Some(membership)), parked);
+                self.ask_to_join(now, log, (producer, Some(membership)), parked);
             }
             Some(log) if self.is_fenced(log, producer) => {
                 self.refuse_parked(Parked::Commit(origin, command), TransactionError::Fenced);
@@ -342,7 +367,7 @@ impl Shard {
         known.is_some_and(|known| known.epoch > producer.epoch)
     }
 
-    /// Writes a marker, if there is a transaction to end.
+    /// Writes a marker, if one is needed.
     pub(super) fn end_transaction(&mut self, now: Now, origin: Origin, end: &EndTransaction) {
         match self.place_marker(now, origin, end) {
             Ok(Some(log)) => self.handle_advanced(now, log),
@@ -360,14 +385,24 @@ impl Shard {
     ) -> Result<Option<LogId>, AppendError> {
         let log = self.locate(&end.topic, end.partition)?;
         let Identity { id, epoch } = end.producer;
-        let Some(known) = self.store.producer(log, id) else {
-            return Ok(None);
-        };
-        if known.transaction.is_none() {
+        if !self.needs_marker(log, origin, id) {
             return Ok(None);
         }
-        if known.epoch > epoch {
-            return Err(AppendError::ProducerFenced);
+        let coordinator_epoch = self.check_marker(log, origin, end)?;
+        self.check_writable(now, log)?;
+        if self.image.is_clustered() {
+            let of = |epoch| {
+                (
+                    log,
+                    Identity {
+                        id,
+                        epoch: ProducerEpoch::new(epoch),
+                    },
+                )
+            };
+            for (_, joining) in self.joins.open.range_mut(of(0)..=of(u16::MAX)) {
+                joining.is_overtaken = true;
+            }
         }
         let partition = self.directory.get_mut(log);
         let partition = partition.ok_or(PartitionError::NotLeader)?;
@@ -379,7 +414,7 @@ impl Shard {
         }
         let marker = Marker {
             outcome: end.outcome,
-            coordinator_epoch: end.coordinator_epoch,
+            coordinator_epoch,
         };
         let batch = marker.build(id, epoch, now.wall.as_millis());
         let info = BatchInfo::parse_header(&batch)?;
@@ -405,6 +440,39 @@ impl Shard {
             "a marker ends the transaction"
         );
         Ok(Some(log))
+    }
+
+    /// In a cluster a coordinator's marker is always written. A deposed leader may lack the transaction, and a new one may hold
+    /// its marker uncommitted; only a commit in this epoch rules both out.
+    fn needs_marker(&self, log: LogId, origin: Origin, producer: ProducerId) -> bool {
+        let known = self.store.producer(log, producer);
+        let is_proof = self.image.is_clustered() && origin.caller.is_broker();
+        known.is_some_and(|known| known.transaction.is_some())
+            || self.directory.get(log).is_some_and(|led| {
+                is_proof && !led.is_mirrored || led.waiters.has_marker_of(producer)
+            })
+    }
+
+    /// Fences old producers and old coordinators. Returns the coordinator epoch for the marker.
+    fn check_marker(
+        &self,
+        log: LogId,
+        origin: Origin,
+        end: &EndTransaction,
+    ) -> Result<i32, AppendError> {
+        let known = self.store.producer(log, end.producer.id);
+        if self.is_fenced(log, end.producer) {
+            Err(AppendError::ProducerFenced)
+        } else if !self.image.is_clustered() {
+            Ok(end.coordinator_epoch)
+        } else if self.is_deposed(log, end.producer.id, end.coordinator_epoch) {
+            Err(AppendError::CoordinatorFenced)
+        } else if origin.caller.is_broker() {
+            Ok(end.coordinator_epoch)
+        } else {
+            // An operator's number must not fence the real coordinator.
+            Ok(known.and_then(|known| known.coordinator_epoch).unwrap_or(0))
+        }
     }
 
     /// Acknowledges markers that are on disk. Memory durability is not enough: the coordinator
@@ -459,6 +527,12 @@ impl Shard {
         origin: Origin,
         command: TransactionCommand,
     ) {
+        if let TransactionCommand::Join(Join { known: Some((topic, epoch)), .. }) = command
+            // A coordinator would take a topic that it does not know yet for deleted, and send it no marker.
+            && (self.image.topic(topic).is_none() || self.coordinator_epoch(command.id()) != epoch)
+        {
+            return self.reply(origin, command.refused(TransactionError::NotAvailable));
+        }
         if self.transactions.guest().wants_producer_id(&command) {
             return self.want_producer_id(now, (origin, Some(command)));
         }
@@ -479,6 +553,12 @@ impl Shard {
             let refused = asked.command.refused(TransactionError::NotCoordinator);
             return self.reply(origin, refused);
         };
+        if self.lacks_lease(now, partition) {
+            return self.reply(
+                origin,
+                asked.command.refused(TransactionError::NotAvailable),
+            );
+        }
         let place = Place {
             now,
             origin,
@@ -514,17 +594,49 @@ impl Shard {
     }
 
     /// Asks a partition for a marker.
-    pub(super) fn ask_for_marker(&mut self, marking: Marking) {
+    pub(super) fn ask_for_marker(&mut self, now: Now, marking: Marking) {
         let coordinator = self.directory.log_of(marking.coordinator);
         let coordinator = coordinator.and_then(|log| self.directory.get(log));
+        debug_assert!(
+            coordinator.is_some(),
+            "an unloaded coordinator wants no marker"
+        );
         let (topic, partition) = marking.marked.partition.clone();
+        // Another broker may still know an earlier topic under the name.
+        let id = self.image.topic_by_name(&topic).map(|topic| topic.id);
         let command = PartitionCommand::EndTransaction(EndTransaction {
-            topic: TopicKey::Name(topic),
+            topic: id.map_or(TopicKey::Name(topic), TopicKey::Id),
             partition,
             producer: marking.producer,
             outcome: marking.outcome,
             coordinator_epoch: coordinator.map_or(0, |one| one.leader_epoch.to_wire()),
         });
-        self.ask(Errand::Marker(marking.marked), command.into());
+        self.ask(
+            now,
+            Purpose::Marker(marking.coordinator, marking.marked),
+            command.into(),
+        );
+    }
+
+    /// Takes a partition's answer to a marker.
+    pub(super) fn marked(&mut self, now: Now, marked: &Marked, answer: Answer) {
+        let (topic, partition) = &marked.partition;
+        let exists = || {
+            self.image
+                .topic_by_name(topic)
+                .is_some_and(|topic| topic.partitions.len() > partition.get() as usize)
+        };
+        let result = match answer {
+            Answer::Reply(Reply::Partition(PartitionReply::TransactionEnded(result))) => result,
+            Answer::Reply(_) | Answer::Declined | Answer::Unknown => Err(AppendError::TimedOut),
+        };
+        // The other core may have older metadata, so only the own image says that a topic is gone.
+        let result = result.map_err(|error| match error {
+            AppendError::Partition(_) if exists() => PartitionError::NotLeader.into(),
+            error => error,
+        });
+        self.transactions
+            .guest_mut()
+            .handle_marked(now, marked, result);
     }
 }

@@ -264,6 +264,7 @@ pub(super) fn join(
     partition: NamedPartition,
 ) -> TransactionCommand {
     TransactionCommand::Join(Join {
+        known: None,
         membership: Membership {
             id: ID.to_owned(),
             enrolment,

@@ -22,6 +22,7 @@ mod crash;
 #[cfg(test)]
 mod disk;
 #[cfg(test)]
+mod failover;
 mod fetch;
 #[cfg(test)]
 mod groups;

@@ -106,7 +106,7 @@ fn committed(offset: u64) -> Fetch {
 }
 
 /// Offsets that a reader of committed records is left with.
-fn left(fetched: &Fetched) -> Vec<u64> {
+pub(crate) fn left(fetched: &Fetched) -> Vec<u64> {
     let mut uncommitted = Uncommitted::of(fetched);
     let batches = fetched.records.iter().flat_map(|chunk| Batches::new(chunk));
     let infos = batches.map(|batch| batch.unwrap().0);

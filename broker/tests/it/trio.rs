@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::metadata::BrokerEndpoint;
-use api::{Caller, Origin, PartitionCommand, PartitionReply, Reply, Ticket};
+use api::{Caller, Command, Origin, PartitionReply, Reply, Ticket};
 use broker::metadata::{
-    FEATURES, Image, MetadataCommand, PartitionState, Profile, Registration, ReplicaCommand,
-    Standing, StateMachine, TopicSpec,
+    FEATURES, Image, MetadataCommand, MetadataResult, PartitionState, Profile, Registration,
+    ReplicaCommand, Standing, StateMachine, TopicSpec,
 };
 use broker::peer::{LinkId, PeerCore, PeerInput, PeerOutput, ReplicaView};
 use broker::ports::{Notice, Report};
@@ -55,10 +55,12 @@ pub(crate) struct Trio {
     /// Every frame so far, with its receiver.
     pub(crate) sent: Vec<(usize, LinkId, Bytes)>,
     image: Arc<Image>,
-    now: Now,
+    pub(crate) now: Now,
     links: BTreeMap<LinkId, [usize; 2]>,
     wire: VecDeque<([usize; 2], PeerInput)>,
-    replies: BTreeMap<Ticket, PartitionReply>,
+    /// On links that the first node dialed to the second, frames to the first wait.
+    pub(crate) muted: Option<[usize; 2]>,
+    replies: BTreeMap<Ticket, Reply>,
     serial: u64,
 }
 
@@ -79,6 +81,7 @@ impl Trio {
             links: BTreeMap::new(),
             wire: VecDeque::new(),
             replies: BTreeMap::new(),
+            muted: None,
             serial: 0,
         };
         for node in 0..3 {
@@ -216,9 +219,9 @@ impl Trio {
         self.run();
     }
 
-    fn apply(&mut self, command: &MetadataCommand) {
+    fn apply(&mut self, command: &MetadataCommand) -> MetadataResult {
         let index = MetaIndex::new(self.image.index().get() + 1);
-        let (image, _, changes) = StateMachine::apply(&self.image, index, command);
+        let (image, result, changes) = StateMachine::apply(&self.image, index, command);
         self.image = Arc::new(image);
         let delta = CoreMessage::Delta {
             index,
@@ -228,6 +231,7 @@ impl Trio {
         self.nodes
             .iter_mut()
             .for_each(|node| node.deltas.push_back(delta.clone()));
+        result
     }
 
     pub(crate) fn notify(&mut self, node: usize, notice: Notice) {
@@ -236,12 +240,21 @@ impl Trio {
     }
 
     /// Hands a command to a node without ending its round.
-    pub(crate) fn send(&mut self, node: usize, command: PartitionCommand) -> Ticket {
-        self.serial += 1;
+    pub(crate) fn send(&mut self, node: usize, command: impl Into<Command>) -> Ticket {
         let caller = Caller {
             shard: ShardId::new(0),
             connection: ConnectionId::new(1),
         };
+        self.send_as(node, caller, command)
+    }
+
+    pub(crate) fn send_as(
+        &mut self,
+        node: usize,
+        caller: Caller,
+        command: impl Into<Command>,
+    ) -> Ticket {
+        self.serial += 1;
         let (ticket, command) = (Ticket(self.serial), command.into());
         self.feed(
             node,
@@ -254,6 +267,13 @@ impl Trio {
     }
 
     pub(crate) fn answer(&mut self, ticket: Ticket) -> Option<PartitionReply> {
+        match self.reply(ticket)? {
+            Reply::Partition(reply) => Some(reply),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    pub(crate) fn reply(&mut self, ticket: Ticket) -> Option<Reply> {
         self.run();
         self.replies.remove(&ticket)
     }
@@ -282,7 +302,8 @@ impl Trio {
     pub(crate) fn run(&mut self) {
         for _ in 0..100_000 {
             for (ends, input) in std::mem::take(&mut self.wire) {
-                match ends.iter().any(|end| self.nodes[*end].is_cut) {
+                let is_muted = matches!(&input, PeerInput::Frame { link, .. } if self.muted == Some([ends[1], ends[0]]) && self.links.get(link) == self.muted.as_ref());
+                match is_muted || ends.iter().any(|end| self.nodes[*end].is_cut) {
                     true => self.wire.push_back((ends, input)),
                     false => self.feed(ends[1], Input::Peer(input)),
                 }
@@ -322,10 +343,21 @@ impl Trio {
 
     fn carry_out(&mut self, node: usize, output: Output) {
         match output {
-            Output::Reply {
-                origin,
-                reply: Reply::Partition(reply),
-            } => {
+            Output::Reply { origin, reply } if origin.caller.is_broker() => self.feed(
+                node,
+                Input::Answered {
+                    ticket: origin.ticket,
+                    reply,
+                },
+            ),
+            Output::Ask { origin, command } => self.feed(
+                node,
+                Input::Command {
+                    origin,
+                    command: *command,
+                },
+            ),
+            Output::Reply { origin, reply } => {
                 assert!(self.replies.insert(origin.ticket, reply).is_none());
             }
             Output::Io(io) => {
@@ -334,7 +366,15 @@ impl Trio {
                 }
             }
             Output::Propose(proposal) => match proposal.wish {
-                Wish::Change(command) if self.has_quorum => self.apply(&command),
+                Wish::Change(command) if self.has_quorum => {
+                    let result = self.apply(&command);
+                    if matches!(result, MetadataResult::ProducerIds(_)) {
+                        self.nodes[node].deltas.push_back(CoreMessage::Proposed {
+                            id: proposal.id,
+                            result: Ok(result),
+                        });
+                    }
+                }
                 Wish::Report(report) => self.reports.push(report),
                 _ => {}
             },

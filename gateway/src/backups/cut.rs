@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::metadata::TopicView;
-use api::problem::BUSY;
+use api::problem::{BACKUP_OF_CLUSTER, BUSY};
 use api::survey::PartitionRow;
 use api::{Catalogue, Problem};
 use base64::Engine as _;
@@ -30,10 +30,8 @@ use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::cores::Cores;
 use crate::desk::Desk;
-use crate::tables::take_partitions;
+use crate::tables::{OFFSETS_TOPIC, take_partitions};
 use crate::{broker, clock};
-
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// Time between two attempts: about one write of a marker.
 const PAUSE: Duration = Duration::from_millis(1);
@@ -104,16 +102,27 @@ async fn take(desk: &Desk, cores: &Cores, compaction_until: Instant) -> Result<C
     };
     let is_held = || cores.after(Duration::ZERO) < deadline;
     while is_held() {
+        require_alone(desk)?;
         if hold.send(cores).await?
             && let Some(cut) = try_read(desk, cores).await?
             && is_held()
         {
-            return Ok(cut);
+            return require_alone(desk).map(|()| cut);
         }
         sleep(PAUSE).await;
     }
     let detail = format!("transactions and topics did not settle within {BACKUP_CUT_TIME_MAX:?}");
     Err(Problem::new(BUSY, detail))
+}
+
+fn require_alone(desk: &Desk) -> Result<(), Problem> {
+    match desk.peers().len() {
+        0 => Ok(()),
+        others => Err(Problem::new(
+            BACKUP_OF_CLUSTER,
+            format!("this broker is one of {}; nothing was saved", others + 1),
+        )),
+    }
 }
 
 /// `None` if the cores lack a partition of the metadata, as they do while a topic is created or deleted.
@@ -153,7 +162,7 @@ async fn try_read(desk: &Desk, cores: &Cores) -> Result<Option<Cut>, Problem> {
 async fn survey(cores: &Cores) -> Result<Rows, Problem> {
     let mut rows = Rows::new();
     for shard in (0..cores.shards()).map(ShardId::new) {
-        take_partitions(cores, shard, &mut rows).await?;
+        take_partitions(cores, (None, shard), &mut rows).await?;
     }
     Ok(rows)
 }

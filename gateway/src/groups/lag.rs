@@ -14,7 +14,7 @@ use api::metadata::TopicKey;
 use api::partition::{Fetch, Isolation};
 use api::{PartitionCommand, PartitionReply, Reply, SurveyCommand, SurveyReply};
 use model::batch::{BatchInfo, Batches};
-use model::ids::{ShardId, TopicPartition};
+use model::ids::TopicPartition;
 use model::limits::guest::SURVEY_ROWS_MAX;
 use model::limits::http::PLACES_MAX;
 use model::offset::Offset;
@@ -24,6 +24,7 @@ use crate::clock;
 use crate::cores::Cores;
 use crate::desk::Desk;
 use crate::float::real;
+use crate::tables::{Core, at};
 
 /// Cached timestamps.
 const TIMES_MAX: usize = 4 * PLACES_MAX;
@@ -85,24 +86,21 @@ pub(crate) async fn measure(desk: &Desk, places: &[Place]) -> BTreeMap<Place, Be
 /// Asks each core for the bytes after its positions.
 pub(crate) async fn weigh(desk: &Desk, cores: &Cores, places: &[Place]) -> BTreeMap<Place, u64> {
     let mut known = BTreeMap::new();
-    let Some(catalogue) = desk.state.catalogue() else {
-        return known;
-    };
-    let mut of_cores = BTreeMap::<ShardId, Vec<Place>>::new();
+    let mut of_cores = BTreeMap::<Core, Vec<Place>>::new();
     for place in places {
-        let TopicPartition { topic, partition } = place.0;
-        let owner = catalogue.owner(&TopicKey::Id(topic), partition, cores.shards());
-        if let Some(shard) = owner {
-            of_cores.entry(shard).or_default().push(*place);
+        if let Some(core) = desk.core_of(place.0, cores.shards()) {
+            of_cores.entry(core).or_default().push(*place);
         }
     }
-    for (shard, all) in of_cores {
+    for ((broker, shard), all) in of_cores {
         for places in all.chunks(SURVEY_ROWS_MAX) {
             let command = SurveyCommand::Bytes {
                 shard,
                 places: places.to_vec(),
             };
-            if let Ok(Reply::Survey(SurveyReply::Bytes(bytes))) = cores.ask(command).await {
+            if let Ok(Reply::Survey(SurveyReply::Bytes(bytes))) =
+                cores.ask(at(broker, command)).await
+            {
                 let found = places.iter().zip(bytes);
                 known.extend(found.filter_map(|(place, bytes)| Some((*place, bytes?))));
             }

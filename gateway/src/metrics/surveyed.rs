@@ -2,7 +2,8 @@
 //!
 //! Owns: which of them have a row of their own.
 //! Never: tells clients, members or partitions apart: a scraper keeps every row for weeks.
-//! Invariants: topics and groups without their own row are summed as `(other)`.
+//! Invariants: topics and groups without their own row are summed as `(other)`; a broker reports only what it leads, so that
+//! sums over a cluster count nothing twice.
 //! Source: docs/design/gateway.md#metrics.
 
 use std::cmp::Reverse;
@@ -54,7 +55,7 @@ fn of_topics(tables: &Tables, topics: &[TopicView]) -> Vec<Listed> {
     let mut fetched = Listed::new(table::TOPIC_FETCHED_BYTES);
     for (place, (traffic, topic)) in by_traffic.into_iter().enumerate() {
         let label = || vec![own_or_other(place, &topic.name)];
-        for row in tables.of_topic(topic) {
+        for row in tables.led_here(topic) {
             size.add(label(), row.bytes);
             records.add(label(), row.high_watermark.get() - row.log_start.get());
         }
@@ -71,7 +72,12 @@ fn of_groups(tables: &Tables, topics: &[TopicView]) -> Option<Listed> {
         .map(|topic| (topic.name.as_str(), topic.id))
         .collect();
     let mut lags = Vec::new();
-    for (name, group) in tables.groups().ok()? {
+    for (name, group) in tables
+        .groups()
+        .ok()?
+        .iter()
+        .filter(|(_, group)| !group.is_remote)
+    {
         // Commits are in the order of their topics.
         let topics = group.commits.chunk_by(|one, next| one.0 == next.0);
         let of_group = topics.filter_map(|commits| {

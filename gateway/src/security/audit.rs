@@ -29,7 +29,6 @@ use crate::{places, records, topics};
 /// Parameters of the audit log.
 pub(crate) const PARAMETERS: &[&str] = &["q", "result", "limit", "before"];
 
-const PARTITION: PartitionId = PartitionId::new(0);
 /// Events of an answer without `limit`.
 const EVENTS: usize = 100;
 /// Records that are read in one step backwards.
@@ -102,7 +101,7 @@ impl Filter {
     }
 }
 
-/// Lists events.
+/// Lists the events of this broker.
 ///
 /// # Errors
 /// A parameter is wrong, or the log cannot be read.
@@ -117,7 +116,17 @@ pub(crate) async fn list(ask: Ask) -> Result<Answer, Problem> {
         topics::find(&ask.visitor, AUDIT_TOPIC)?,
         ask.visitor.cores()?,
     );
-    let at = (&TopicKey::Id(topic.id), PARTITION);
+    let own = [crate::broker::serving(&ask.desk)?.broker];
+    let Some(partition) = topic
+        .partitions
+        .iter()
+        .find(|one| one.replicas == own)
+        .map(|one| one.partition)
+    else {
+        // A broker adds its partition with its first event.
+        return Ok(Answer::json(&json!({ "items": [], "next": null })));
+    };
+    let at = (&TopicKey::Id(topic.id), partition);
     let start = places::resolve(&cores, at, Position::Start).await?.get();
     let mut next = places::resolve(&cores, at, before.map_or(Position::End, Position::At))
         .await?
@@ -127,7 +136,7 @@ pub(crate) async fn list(ask: Ask) -> Result<Answer, Problem> {
     while next > floor && items.len() < limit {
         let _turn = ask.desk.readers.acquire().await;
         let from = next.saturating_sub(STEP).max(floor);
-        let mut found = read(&cores, &topic, from..next, &filter).await?;
+        let mut found = read(&cores, (&topic, partition), from..next, &filter).await?;
         let shown = found.split_off(found.len().saturating_sub(limit - items.len()));
         next = found.last().map_or(from, |(offset, _)| offset + 1);
         items.extend(shown.into_iter().rev().map(|(_, event)| event));
@@ -139,13 +148,13 @@ pub(crate) async fn list(ask: Ask) -> Result<Answer, Problem> {
 
 async fn read(
     cores: &Cores,
-    topic: &TopicView,
+    (topic, partition): (&TopicView, PartitionId),
     mut range: Range<u64>,
     filter: &Filter,
 ) -> Result<Vec<(u64, Value)>, Problem> {
     let mut found = Vec::new();
     while !range.is_empty() {
-        let place = (topic, PARTITION, Offset::new(range.start));
+        let place = (topic, partition, Offset::new(range.start));
         let fetched = records::fetch(cores, place, (READ_BYTES_MAX, None)).await??;
         if fetched.bytes == 0 {
             break;

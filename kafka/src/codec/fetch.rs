@@ -6,9 +6,11 @@
 //! Source: docs/design/kafka.md#codec, docs/design/kafka.md#fetch; KIP-227 (7), KIP-320 (9), KIP-392 (11), KIP-482 (12),
 //! KIP-516 (13), KIP-903 (15).
 
+use api::metadata::Leader;
 use api::partition::Records;
 use bytes::Bytes;
 
+use super::leaders::{end_with_endpoints, end_with_leader};
 use super::names::{Names, TopicLabel};
 use super::produce::TopicSpan;
 use super::read::Reader;
@@ -197,6 +199,8 @@ pub(crate) struct PartitionAnswer {
     pub(crate) aborted: Vec<(i64, i64)>,
     /// Whole batches.
     pub(crate) records: Records,
+    /// The new leader, with an error; from version 16 on.
+    pub(crate) leader: Option<Box<Leader>>,
 }
 
 /// The top-level fields of a response.
@@ -270,7 +274,11 @@ fn write_body(
         writer.end_struct();
     }
     assert!(rest.is_empty(), "every answer belongs to a topic");
-    writer.end_struct();
+    let leaders = || answers.iter().filter_map(|answer| answer.leader.as_deref());
+    match leaders().next() {
+        Some(_) => end_with_endpoints(&mut writer, leaders()),
+        None => writer.end_struct(),
+    }
 }
 
 // Writes up to and including the records' length. The records follow as separate chunks.
@@ -299,6 +307,9 @@ fn write_answer(writer: &mut Writer<'_>, head: ResponseHead, answer: &PartitionA
 }
 
 fn write_answer_tags(writer: &mut Writer<'_>, version: i16, answer: &PartitionAnswer) {
+    if let Some(leader) = &answer.leader {
+        return end_with_leader(writer, 1, leader);
+    }
     let Some((epoch, end)) = answer.diverging.filter(|_| version >= FIRST_FLEXIBLE) else {
         writer.end_struct();
         return;

@@ -9,8 +9,10 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
+use api::metadata::Leader;
 use bytes::{Buf, BytesMut};
 
+use super::leaders::{end_with_endpoints, end_with_leader};
 use super::names::{Names, TopicLabel};
 use super::read::Reader;
 use super::write::Writer;
@@ -153,6 +155,8 @@ pub(crate) struct PartitionAnswer<'a> {
     pub(crate) faulty_records: &'a [u32],
     /// The error message; from version 8 on.
     pub(crate) message: Option<&'a str>,
+    /// The new leader; from version 10 on.
+    pub(crate) leader: Option<&'a Leader>,
 }
 
 /// The header and encoding of a response.
@@ -171,7 +175,7 @@ pub(crate) struct ResponseHead {
 pub(crate) fn write<'a>(
     head: ResponseHead,
     topics: &[TopicSpan],
-    mut answers: impl Iterator<Item = PartitionAnswer<'a>>,
+    all: impl Iterator<Item = PartitionAnswer<'a>> + Clone,
     out: &mut Vec<u8>,
 ) -> Result<(), ResponseError> {
     assert!(out.is_empty(), "a frame begins its buffer");
@@ -183,6 +187,7 @@ pub(crate) fn write<'a>(
     } else {
         writer
     };
+    let (mut answers, mut has_leaders) = (all.clone(), false);
     writer.length(topics.len());
     for topic in topics {
         topic.label.write(&mut writer);
@@ -191,6 +196,7 @@ pub(crate) fn write<'a>(
             let answer = answers.next();
             assert!(answer.is_some(), "every partition is answered");
             if let Some(answer) = answer {
+                has_leaders |= answer.leader.is_some();
                 write_answer(&mut writer, version, &answer);
             }
         }
@@ -198,8 +204,43 @@ pub(crate) fn write<'a>(
     }
     assert!(answers.next().is_none(), "every answer belongs to a topic");
     writer.i32(0); // throttle time
-    writer.end_struct();
+    match has_leaders {
+        true => end_with_endpoints(&mut writer, all.filter_map(|answer| answer.leader)),
+        false => writer.end_struct(),
+    }
     finish_frame(out, 0)
+}
+
+/// The position of the throttle time in a flexible response. The addresses of new leaders may follow it.
+///
+/// # Errors
+/// The frame is not such a response.
+pub(crate) fn behind_partitions(
+    frame: &[u8],
+    body: usize,
+    version: i16,
+) -> Result<usize, WireError> {
+    let mut reader = Reader::new(frame, 0).flexible();
+    reader.range(body)?;
+    for _ in 0..reader.array()? {
+        if version >= FIRST_WITH_IDS {
+            TopicLabel::read_id(&mut reader)?;
+        } else {
+            reader.text_bytes()?;
+        }
+        for _ in 0..reader.array()? {
+            reader.range(4 + 2 + 3 * 8)?; // index, code, offset, time, log start
+            for _ in 0..reader.array()? {
+                reader.i32()?;
+                reader.nullable_text_bytes()?;
+                reader.end_struct()?;
+            }
+            reader.nullable_text_bytes()?;
+            reader.end_struct()?;
+        }
+        reader.end_struct()?;
+    }
+    Ok(reader.position())
 }
 
 fn write_answer(writer: &mut Writer<'_>, version: i16, answer: &PartitionAnswer<'_>) {
@@ -220,5 +261,8 @@ fn write_answer(writer: &mut Writer<'_>, version: i16, answer: &PartitionAnswer<
         }
         writer.nullable_string(answer.message);
     }
-    writer.end_struct();
+    match answer.leader {
+        Some(leader) => end_with_leader(writer, 0, leader),
+        None => writer.end_struct(),
+    }
 }

@@ -298,6 +298,7 @@ proptest! {
             .iter()
             .flat_map(|(_, partitions)| partitions)
             .map(|(index, code, offset)| produce::PartitionAnswer {
+                leader: None,
                 index: *index,
                 code: *code,
                 base_offset: *offset,
@@ -386,6 +387,7 @@ proptest! {
             .iter()
             .flat_map(|(_, partitions)| partitions)
             .map(|(index, offset, records)| fetch::PartitionAnswer {
+                leader: None,
                 index: *index,
                 code: 0,
                 high_watermark: *offset,
@@ -468,6 +470,7 @@ fn records_leave_as_the_chunks_that_were_given() {
         partitions: 1,
     }];
     let answer = fetch::PartitionAnswer {
+        leader: None,
         index: 0,
         code: 0,
         high_watermark: 1,
@@ -496,6 +499,7 @@ fn a_fetch_response_of_version_4_has_these_bytes() {
         partitions: 1,
     }];
     let answer = fetch::PartitionAnswer {
+        leader: None,
         index: 1,
         code: 0,
         high_watermark: 5,
@@ -535,6 +539,7 @@ fn a_produce_response_of_version_13_has_these_bytes() {
         partitions: 1,
     }];
     let answer = produce::PartitionAnswer {
+        leader: None,
         index: 2,
         code: 87,
         base_offset: -1,

@@ -1,7 +1,7 @@
 //! `AlterPartitionReassignments` (45).
 //!
 //! Owns: which replicas a partition may have.
-//! Never: moves data: every existing broker has it already.
+//! Never: moves data.
 //! Invariants: one answer per partition, in the order asked for.
 //! Source: docs/design/kafka.md#administration; KIP-455, KIP-860 (1).
 
@@ -80,6 +80,7 @@ fn judge(view: &MetadataView, topic: &str, wanted: &ReassignablePartition) -> Re
     let is_known = |id: &i32| {
         view.brokers
             .iter()
+            .chain(&view.fenced)
             .any(|broker| values::wire_broker(broker.id) == *id)
     };
     if let Some(stranger) = replicas.iter().find(|id| !is_known(id)) {

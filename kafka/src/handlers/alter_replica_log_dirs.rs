@@ -8,6 +8,7 @@
 use api::SessionError;
 use api::access::Operation;
 use api::metadata::{MetadataView, TopicFilter};
+use model::ids::BrokerId;
 
 use super::{described, values};
 use crate::codec::build;
@@ -38,7 +39,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
                 let refusal = (dir.path.as_str() != own).then_some(Code::LogDirNotFound);
                 let topics = dir.topics.iter();
                 topics
-                    .map(|topic| result(&view, topic, denial.or(refusal)))
+                    .map(|topic| result((&view, call.config.broker), topic, denial.or(refusal)))
                     .collect::<Vec<_>>()
             });
             let results = results.collect();
@@ -48,14 +49,16 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
 }
 
 fn result(
-    view: &MetadataView,
+    (view, own): (&MetadataView, BrokerId),
     topic: &AlterReplicaLogDirTopic,
     refusal: Option<Code>,
 ) -> AlterReplicaLogDirTopicResult {
     let partitions = topic.partitions.iter().map(|index| {
-        // A partition that exists is there already.
+        // A replica of this broker is there already.
         let found = described::partition(view, &topic.name, *index);
-        let missing = found.is_none().then_some(Code::UnknownTopicOrPartition);
+        let missing = found.map_or(Some(Code::UnknownTopicOrPartition), |found| {
+            (!found.replicas.contains(&own)).then_some(Code::ReplicaNotAvailable)
+        });
         let code = refusal.or(missing).unwrap_or(Code::None);
         build!(AlterReplicaLogDirPartitionResult {
             partition_index: *index,

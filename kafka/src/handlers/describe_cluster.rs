@@ -31,7 +31,10 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         return refuse(call, body.endpoint_type).map(Step::Done);
     }
     let topics = TopicFilter::These(Vec::new());
-    Ok(described::ask(call, topics, move |call, view| {
+    Ok(described::ask(call, topics, move |call, mut view| {
+        if !body.include_fenced_brokers {
+            view.fenced.clear();
+        }
         respond(call, view, operations)
     }))
 }
@@ -57,9 +60,13 @@ fn respond(
     operations: i32,
 ) -> Result<Response, SessionError> {
     let config = call.config;
-    let brokers = view.brokers.into_iter().map(|broker| {
-        let broker = config.reachable(broker);
+    let active = view.brokers.into_iter().map(|broker| (broker, false));
+    let all = active.chain(view.fenced.into_iter().map(|broker| (broker, true)));
+    let reachable =
+        all.filter_map(|(broker, is_fenced)| Some((config.reachable(broker)?, is_fenced)));
+    let brokers = reachable.map(|(broker, is_fenced)| {
         build!(DescribeClusterBroker {
+            is_fenced,
             broker_id: values::wire_broker(broker.id),
             host: StrBytes::from(broker.host),
             port: broker.port.into(),

@@ -108,10 +108,9 @@ fn names(view: MetadataView) -> BTreeMap<TopicId, String> {
 
 impl Walk {
     fn after(&self, after: Option<model::ids::TopicPartition>) -> SurveyCommand {
-        SurveyCommand::Partitions {
+        SurveyCommand::Replicas {
             shard: ShardId::new(self.shard),
             after,
-            rows_max: usize::MAX,
         }
     }
 

@@ -113,7 +113,7 @@ fn respond(
         true => brokers
             .iter()
             .filter(is_voter)
-            .map(|one| node(&call.config.reachable(one.clone())))
+            .filter_map(|one| Some(node(&call.config.reachable(one.clone())?)))
             .collect(),
         false => Vec::new(),
     };

@@ -160,7 +160,8 @@ fn partition(partition: &PartitionView) -> DescribeTopicPartitionsResponsePartit
         leader_epoch: partition.leader_epoch.to_wire(),
         replica_nodes: wire(&partition.replicas),
         isr_nodes: wire(&partition.isr),
-        eligible_leader_replicas: Some(Vec::new()),
+        offline_replicas: wire(&partition.offline),
+        eligible_leader_replicas: Some(wire(&partition.elr)),
         last_known_elr: Some(Vec::new()),
     })
 }

@@ -1,22 +1,25 @@
 //! `ElectLeaders` (43).
 //!
-//! Owns: the outcome of elections while a partition has one replica.
-//! Never: moves a leader.
-//! Invariants: a request for all partitions is answered with those that have no leader.
+//! Owns: the codes of preferred elections; the refusal of unclean ones.
+//! Never: elects uncleanly, which needs the operator to accept a plan of the loss.
+//! Invariants: a request for all partitions is answered with those that needed an election.
 //! Source: docs/design/kafka.md#administration; KIP-183, KIP-460.
 
-use api::SessionError;
+use std::collections::BTreeMap;
+
 use api::access::Operation;
 use api::metadata::{MetadataView, PartitionView, TopicFilter, TopicKey};
+use api::replication::{Elected, ElectionError};
+use api::{ClusterCommand, ClusterReply, Reply, SessionError};
 
 use super::{described, values};
 use crate::codec::message::elect_leaders_request::TopicPartitions;
 use crate::codec::message::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use crate::codec::message::{ElectLeadersRequest, ElectLeadersResponse};
 use crate::codec::{StrBytes, build};
-use crate::error_map::Code;
+use crate::error_map::{self, Code};
 use crate::frame::Request;
-use crate::gather::{Call, Refusal, Step};
+use crate::gather::{self, Call, Refusal, Step};
 
 /// The first of the replicas; the other kind takes any.
 const PREFERRED: i8 = 0;
@@ -26,11 +29,11 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     let body: ElectLeadersRequest = call.decode(request)?;
     if let Some(denial) = call.denial(Operation::Alter) {
         return call
-            .respond(&denied(body, &denial, call.version()))
+            .respond(&refused(body, &denial, call.version()))
             .map(Step::Done);
     }
     let none = match body.election_type {
-        PREFERRED => Code::PreferredLeaderNotAvailable,
+        PREFERRED => return Ok(prefer(call, body)),
         UNCLEAN => Code::EligibleLeadersNotAvailable,
         _ => {
             let error_code = Code::InvalidRequest.to_wire();
@@ -59,7 +62,80 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
     ))
 }
 
-fn denied(body: ElectLeadersRequest, denial: &Refusal, version: i16) -> ElectLeadersResponse {
+fn prefer(call: &mut Call<'_>, body: ElectLeadersRequest) -> Step {
+    let wanted = body.topic_partitions.as_ref().map(|topics| {
+        let each = topics.iter().flat_map(|topic| {
+            // A long name is unknown anyway, and would be copied for each partition.
+            let indexes = topic
+                .partitions
+                .iter()
+                .filter(|_| topic.topic.len() <= model::limits::TOPIC_NAME_BYTES_MAX);
+            indexes
+                .filter_map(|index| Some((values::text(&topic.topic), values::partition(*index)?)))
+        });
+        each.collect()
+    });
+    gather::ask(call, ClusterCommand::Elect(wanted), move |call, reply| {
+        let response = match reply {
+            Reply::Cluster(ClusterReply::Elected(Ok(each))) => elected(body, each),
+            Reply::Cluster(ClusterReply::Elected(Err(error))) => refused(
+                body,
+                &Refusal::new(error_map::metadata(&error), error.to_string()),
+                call.version(),
+            ),
+            _ => return Err(call.unexpected()),
+        };
+        call.respond(&response)
+    })
+}
+
+fn elected(body: ElectLeadersRequest, each: Vec<Elected>) -> ElectLeadersResponse {
+    let mut codes = BTreeMap::<String, BTreeMap<i32, Code>>::new();
+    for one in each {
+        let code = match one.result {
+            Ok(_) => Code::None,
+            Err(ElectionError::UnknownPartition) => Code::UnknownTopicOrPartition,
+            Err(ElectionError::NotNeeded(_)) => Code::ElectionNotNeeded,
+            Err(ElectionError::Metadata(error)) => error_map::metadata(&error),
+            Err(
+                ElectionError::PreferredUnavailable(_)
+                | ElectionError::NoReplica
+                | ElectionError::OtherPlan,
+            ) => Code::PreferredLeaderNotAvailable,
+        };
+        codes
+            .entry(one.topic)
+            .or_default()
+            .entry(values::wire_partition(one.partition))
+            .or_insert(code);
+    }
+    let wanted: Vec<(StrBytes, Vec<i32>)> = match body.topic_partitions {
+        Some(topics) => topics
+            .into_iter()
+            .map(|one| (one.topic, one.partitions))
+            .collect(),
+        None => codes
+            .iter()
+            .map(|(name, codes)| (name.clone().into(), codes.keys().copied().collect()))
+            .collect(),
+    };
+    let results = wanted.into_iter().map(|(topic, indexes)| {
+        let known = codes.get(topic.as_str());
+        let code = |index| known?.get(&index).copied();
+        let results = indexes
+            .into_iter()
+            .map(|index| result(index, code(index).unwrap_or(Code::UnknownTopicOrPartition)));
+        build!(ReplicaElectionResult {
+            partition_result: results.collect(),
+            topic
+        })
+    });
+    build!(ElectLeadersResponse {
+        replica_election_results: results.collect()
+    })
+}
+
+fn refused(body: ElectLeadersRequest, denial: &Refusal, version: i16) -> ElectLeadersResponse {
     let results = body.topic_partitions.into_iter().flatten().map(|wanted| {
         let results = wanted
             .partitions
@@ -127,11 +203,15 @@ fn result(partition_id: i32, code: Code) -> PartitionResult {
         Code::ClusterAuthorizationFailed => {
             "not authorized: this needs the right ALTER on the cluster"
         }
-        _ => "no replica can lead the partition",
+        Code::PreferredLeaderNotAvailable => "the preferred replica is not in sync or not healthy",
+        Code::EligibleLeadersNotAvailable => {
+            "an unclean election may lose records: use rapidmq cluster elect --unclean"
+        }
+        _ => "the election was not confirmed: try again",
     };
     build!(PartitionResult {
         partition_id,
         error_code: code.to_wire(),
-        error_message: Some(StrBytes::from(message)),
+        error_message: (code != Code::None).then(|| StrBytes::from(message)),
     })
 }

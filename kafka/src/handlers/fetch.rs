@@ -12,6 +12,7 @@ mod sessions;
 mod tests;
 
 use api::SessionError;
+use api::error::ReadError;
 use api::partition::{Isolation, Records};
 
 use self::long_poll::{LongPoll, Progress, Terms};
@@ -20,6 +21,7 @@ use self::sessions::Turn;
 use super::values;
 use crate::codec::fetch::{self, FetchRequest, PartitionAnswer, ResponseHead};
 use crate::codec::produce::TopicSpan;
+use crate::config::KafkaConfig;
 use crate::error_map::{self, Code};
 use crate::frame::Request;
 use crate::gather::{Call, Response, Step, malformed};
@@ -27,6 +29,8 @@ use crate::limits::LONG_POLL_WAIT_MS_MAX;
 
 /// Up to this version a storage error is not known.  spec: KIP-112
 const LAST_WITHOUT_STORAGE_ERROR: i16 = 5;
+/// First version that names a new leader.  spec: KIP-951
+const FIRST_WITH_LEADER: i16 = 16;
 
 pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, SessionError> {
     let (api, version) = (request.header.api, request.header.version);
@@ -132,7 +136,7 @@ fn respond(
     let mut answers = Vec::with_capacity(progress.len());
     answers.extend(progress.into_iter().map(|part| {
         let own = usize::try_from(part.asked.bytes_max).unwrap_or(0);
-        let mut answer = answer(part, version);
+        let mut answer = answer(part, version, call.config);
         let bytes: usize = answer.records.iter().map(bytes::Bytes::len).sum();
         if bytes > 0 && !is_first && bytes > room.min(own) {
             answer.records.clear();
@@ -153,7 +157,7 @@ fn respond(
     }
 }
 
-fn answer(part: Progress, version: i16) -> PartitionAnswer {
+fn answer(part: Progress, version: i16, config: &KafkaConfig) -> PartitionAnswer {
     let failed = |code: Code| {
         let is_old = version <= LAST_WITHOUT_STORAGE_ERROR;
         let code = if is_old {
@@ -165,7 +169,15 @@ fn answer(part: Progress, version: i16) -> PartitionAnswer {
     };
     match part.view {
         None => failed(Code::UnknownTopicOrPartition),
-        Some(Err(error)) => failed(error_map::read(&error)),
+        Some(Err(error)) => PartitionAnswer {
+            leader: match &error {
+                ReadError::Partition(error) if version >= FIRST_WITH_LEADER => {
+                    config.leader_in(error)
+                }
+                _ => None,
+            },
+            ..failed(error_map::read(&error))
+        },
         Some(Ok(view)) => PartitionAnswer {
             index: part.asked.index,
             code: Code::None.to_wire(),
@@ -181,6 +193,7 @@ fn answer(part: Progress, version: i16) -> PartitionAnswer {
                 .map(|(producer, first)| (values::wire_producer(*producer), first.to_wire()))
                 .collect(),
             records: part.records,
+            leader: None,
         },
     }
 }
@@ -195,5 +208,6 @@ fn failure(index: i32, code: Code) -> PartitionAnswer {
         diverging: None,
         aborted: Vec::new(),
         records: Records::new(),
+        leader: None,
     }
 }

@@ -40,7 +40,7 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         let entries = keys
             .into_iter()
             .zip(outcomes)
-            .map(|(key, outcome)| entry(key, outcome.map(|found| call.config.reachable(found))));
+            .map(|(key, outcome)| entry(key, outcome.and_then(|found| reachable(call, found))));
         let entries = entries.collect();
         if call.version() >= FIRST_WITH_KEYS {
             return call.respond(&build!(FindCoordinatorResponse {
@@ -48,6 +48,16 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
             }));
         }
         respond_single(call, entries)
+    })
+}
+
+fn reachable(call: &Call<'_>, found: BrokerEndpoint) -> Outcome {
+    let (id, listener) = (found.id, &call.config.listener);
+    call.config.reachable(found).ok_or_else(|| {
+        Refusal::new(
+            Code::CoordinatorNotAvailable,
+            format!("broker {id} has no listener named {listener}"),
+        )
     })
 }
 

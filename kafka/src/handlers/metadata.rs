@@ -26,6 +26,8 @@ use crate::gather::{self, Call, Response, Step};
 
 /// First version that asks by id.
 const FIRST_BY_ID: i16 = 12;
+/// First version that knows `LISTENER_NOT_FOUND`.
+const FIRST_WITH_LISTENER_ERROR: i16 = 6;
 
 struct Wanted {
     version: i16,
@@ -109,15 +111,19 @@ fn respond(
     view: MetadataView,
 ) -> Result<Response, SessionError> {
     let config = call.config;
-    let brokers = view.brokers.into_iter().map(|broker| {
-        let broker = config.reachable(broker);
-        build!(MetadataResponseBroker {
-            node_id: values::wire_broker(broker.id),
-            host: StrBytes::from(broker.host),
-            port: broker.port.into(),
-            rack: broker.rack.map(StrBytes::from),
-        })
-    });
+    let live = view.brokers.len();
+    let brokers = view
+        .brokers
+        .into_iter()
+        .filter_map(|broker| config.reachable(broker))
+        .map(|broker| {
+            build!(MetadataResponseBroker {
+                node_id: values::wire_broker(broker.id),
+                host: StrBytes::from(broker.host),
+                port: broker.port.into(),
+                rack: broker.rack.map(StrBytes::from),
+            })
+        });
     let mut found = view.topics.into_iter();
     let mut topics = Vec::new();
     for refused in &wanted.refused {
@@ -138,14 +144,40 @@ fn respond(
         let name = topic.name.as_deref().unwrap_or_default();
         topic.topic_authorized_operations = call.operations(Resource::Topic(name));
     }
-    let response = build!(MetadataResponse {
+    let mut response = build!(MetadataResponse {
         brokers: brokers.collect(),
         cluster_id: Some(StrBytes::from(view.cluster_id)),
         controller_id: values::wire_broker(view.controller),
         topics,
         cluster_authorized_operations: wanted.cluster_operations,
     });
+    if response.brokers.len() < live {
+        hide_unreachable(&mut response, wanted.version);
+    }
     call.respond(&response)
+}
+
+/// Takes out the leaders that lack the client's listener.
+fn hide_unreachable(response: &mut MetadataResponse, version: i16) {
+    let code = match version >= FIRST_WITH_LISTENER_ERROR {
+        true => Code::ListenerNotFound,
+        false => Code::LeaderNotAvailable,
+    };
+    for partition in response
+        .topics
+        .iter_mut()
+        .flat_map(|topic| &mut topic.partitions)
+    {
+        let leader = partition.leader_id;
+        if leader >= 0
+            && response
+                .brokers
+                .iter()
+                .all(|broker| broker.node_id != leader)
+        {
+            (partition.leader_id, partition.error_code) = (-1, code.to_wire());
+        }
+    }
 }
 
 fn invalid_entry(name: &StrBytes) -> MetadataResponseTopic {
@@ -196,5 +228,6 @@ fn partition_entry(partition: &PartitionView) -> MetadataResponsePartition {
         leader_epoch: partition.leader_epoch.to_wire(),
         replica_nodes: wire(&partition.replicas),
         isr_nodes: wire(&partition.isr),
+        offline_replicas: wire(&partition.offline),
     })
 }

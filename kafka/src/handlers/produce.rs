@@ -13,6 +13,7 @@ mod tests;
 use std::sync::Arc;
 
 use api::error::AppendError;
+use api::metadata::Leader;
 use api::partition::{Acks, Append, Appended, Scrutiny};
 use api::transaction::{Enrolment, Membership};
 use api::{PartitionCommand, PartitionReply, Reply, SessionError};
@@ -37,6 +38,8 @@ const FIRST_WITH_ABORTABLE: i16 = 11;
 /// First version in which a partition is added to the transaction with its first record.  spec:
 /// KIP-890
 const FIRST_IMPLICIT: i16 = 12;
+/// First version that names a new leader.  spec: KIP-951
+const FIRST_WITH_LEADER: i16 = 10;
 /// First version that may carry zstd.  spec: KIP-110
 const FIRST_WITH_ZSTD: i16 = 7;
 /// First version that knows storage errors.  spec: KIP-112
@@ -46,12 +49,17 @@ const FIRST_WITH_STORAGE_ERROR: i16 = 4;
 struct Rejected {
     refusal: Refusal,
     records: Vec<u32>,
+    leader: Option<Box<Leader>>,
 }
 
 impl From<Refusal> for Box<Rejected> {
     fn from(refusal: Refusal) -> Self {
         let records = Vec::new();
-        Self::new(Rejected { refusal, records })
+        Self::new(Rejected {
+            refusal,
+            records,
+            leader: None,
+        })
     }
 }
 
@@ -229,7 +237,7 @@ impl Gather for Appends {
             Err(AppendError::Batch(_)) => call.kept.trust.lose(),
             Err(_) => {}
         }
-        *outcome = Some(result.map_err(rejected));
+        *outcome = Some(result.map_err(|error| rejected(call, error)));
         self.waiting -= 1;
         if self.waiting > 0 {
             return Ok(None);
@@ -322,7 +330,14 @@ fn check_batch(records: &[u8], version: i16) -> Result<BatchInfo, Refusal> {
     Ok(info)
 }
 
-fn rejected(error: AppendError) -> Box<Rejected> {
+#[cold]
+fn rejected(call: &Call<'_>, error: AppendError) -> Box<Rejected> {
+    let leader = match &error {
+        AppendError::Partition(error) if call.version() >= FIRST_WITH_LEADER => {
+            call.config.leader_in(error)
+        }
+        _ => None,
+    };
     let refusal = Refusal::new(error_map::append(&error), error.to_string());
     let records = match error {
         AppendError::KeylessRecords(records) | AppendError::InvalidTimestamp { records, .. } => {
@@ -345,7 +360,11 @@ fn rejected(error: AppendError) -> Box<Rejected> {
         | AppendError::Mirrored
         | AppendError::DiskFull => Vec::new(),
     };
-    Box::new(Rejected { refusal, records })
+    Box::new(Rejected {
+        refusal,
+        records,
+        leader,
+    })
 }
 
 fn answer(index: i32, version: i16, outcome: &Outcome) -> PartitionAnswer<'_> {
@@ -358,9 +377,14 @@ fn answer(index: i32, version: i16, outcome: &Outcome) -> PartitionAnswer<'_> {
             log_start: appended.log_start.to_wire(),
             faulty_records: &[],
             message: None,
+            leader: None,
         },
         Err(rejected) => {
-            let Rejected { refusal, records } = &**rejected;
+            let Rejected {
+                refusal,
+                records,
+                leader,
+            } = &**rejected;
             let code = match refusal.code {
                 Code::TransactionAbortable if version < FIRST_WITH_ABORTABLE => {
                     Code::InvalidTxnState
@@ -377,6 +401,7 @@ fn answer(index: i32, version: i16, outcome: &Outcome) -> PartitionAnswer<'_> {
                 log_start: -1,
                 faulty_records: records,
                 message: Some(&refusal.message),
+                leader: leader.as_deref(),
             }
         }
     }

@@ -257,6 +257,7 @@ fn many_topics() -> Reply {
         cluster_id: String::new(),
         controller: BrokerId::new(1),
         brokers: Vec::new(),
+        fenced: Vec::new(),
         topics: (0..8_000).map(topic).collect(),
     }))
 }

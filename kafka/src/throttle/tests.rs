@@ -77,6 +77,51 @@ fn the_time_is_found_in_every_response_that_has_one() {
 }
 
 #[test]
+fn the_time_is_found_before_the_addresses_of_new_leaders() {
+    use crate::codec::{ResponseHeader, names::TopicLabel, produce};
+    let api = TABLE.iter().find(|api| api.key == ApiKey::Produce).unwrap();
+    let endpoint = api::metadata::BrokerEndpoint {
+        id: model::ids::BrokerId::new(2),
+        host: "two".into(),
+        port: 9092,
+        rack: None,
+        listeners: Vec::new(),
+    };
+    let leader = api::metadata::Leader {
+        endpoint,
+        epoch: model::offset::LeaderEpoch::new(5),
+    };
+    let answer = produce::PartitionAnswer {
+        index: 0,
+        code: 6,
+        base_offset: -1,
+        log_append_time: -1,
+        log_start: -1,
+        faulty_records: &[1],
+        message: Some("no"),
+        leader: Some(&leader),
+    };
+    let head = produce::ResponseHead {
+        header: ResponseHeader {
+            correlation: 1,
+            is_tagged: true,
+        },
+        version: 10,
+    };
+    let topic = produce::TopicSpan {
+        label: TopicLabel::Name("t".into()),
+        partitions: 1,
+    };
+    let mut frame = Vec::new();
+    produce::write(head, &[topic], [answer].into_iter(), &mut frame).unwrap();
+    patch(&mut frame, api, 10, 7);
+    let read = debug(api, 10, &frame);
+    for field in [FIELD, "leader_epoch: 5", "port: 9092, rack: None"] {
+        assert!(read.contains(field), "{read}");
+    }
+}
+
+#[test]
 fn a_frame_too_short_for_the_time_stays_as_it_is() {
     for api in TABLE {
         for length in 0..12 {

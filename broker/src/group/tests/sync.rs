@@ -305,10 +305,30 @@ fn a_follower_that_joins_again_after_its_sync_must_sync_again() {
     assert_eq!(bench.joined(ticket), follower);
     let assigns = bench.sync(&leader, &[]);
     bench.synced(assigns).unwrap();
+    assert_expelled_despite_beats(&mut bench, &leader, &follower);
+}
+
+fn assert_expelled_despite_beats(bench: &mut Bench, leader: &Joined, follower: &Joined) {
     for _ in 0..REBALANCE_MS / 5_000 {
         bench.advance(5_000);
-        bench.beat(&leader).ok();
-        bench.beat(&follower).ok();
+        bench.beat(leader).ok();
+        bench.beat(follower).ok();
     }
-    assert_eq!(bench.beat(&follower), Err(GroupError::UnknownMember));
+    assert_eq!(bench.beat(follower), Err(GroupError::UnknownMember));
+}
+
+#[test]
+fn a_follower_that_joins_again_during_a_slow_commit_must_still_sync() {
+    let mut bench = Bench::new();
+    let (leader, follower) = joined_pair(&mut bench);
+    bench.disk = Disk::Stalls;
+    let parked = bench.sync(&follower, &[]);
+    let assigns = bench.sync(&leader, &[]);
+    bench.advance(REBALANCE_MS + 1);
+    let ticket = bench.join(dynamic(&follower.member));
+    bench.synced(parked).unwrap_err();
+    assert_eq!(bench.joined(ticket), follower);
+    bench.release();
+    bench.synced(assigns).unwrap();
+    assert_expelled_despite_beats(&mut bench, &leader, &follower);
 }

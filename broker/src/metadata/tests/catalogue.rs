@@ -6,7 +6,6 @@
 //! Source: docs/design/gateway.md#structure.
 
 use api::Catalogue;
-use api::metadata::TopicKey;
 use model::ids::PartitionId;
 
 use super::super::shard_of;
@@ -42,8 +41,12 @@ fn a_partition_has_the_owner_that_every_core_names() {
     let mut world = World::with_broker();
     world.create(spec("a", 7, 2));
     let catalogue: &dyn Catalogue = &world.image;
-    let (topic, partition) = (TopicKey::Name("a".to_owned()), PartitionId::new(1));
-    let owner = catalogue.owner(&topic, partition, 4);
-    assert_eq!(owner, Some(shard_of(id(7), partition, 4)));
-    assert_eq!(catalogue.owner(&TopicKey::Id(id(8)), partition, 4), None);
+    let partition = PartitionId::new(1);
+    let owner = |topic| {
+        catalogue
+            .owner(model::ids::TopicPartition { topic, partition }, 4)
+            .map(|(_, shard)| shard)
+    };
+    assert_eq!(owner(id(7)), Some(shard_of(id(7), partition, 4)));
+    assert_eq!(owner(id(8)), None);
 }

@@ -67,9 +67,12 @@ pub(super) fn survey(judge: &mut Judge<'_>, command: &SurveyCommand) -> Ruling {
     match command {
         // These name topics by id only.
         SurveyCommand::Partitions { .. }
+        | SurveyCommand::Replicas { .. }
         | SurveyCommand::Bytes { .. }
         | SurveyCommand::Space { .. } => needs(judge, Describe, Cluster),
-        SurveyCommand::Groups { .. } | SurveyCommand::Hold { .. } => broker_only(judge),
+        SurveyCommand::Groups { .. }
+        | SurveyCommand::Hold { .. }
+        | SurveyCommand::Remote { .. } => broker_only(judge),
     }
 }
 

@@ -539,9 +539,9 @@ fn negative_indexes_and_offsets_are_errors_of_their_partition() {
 
 #[test]
 fn the_configured_ceiling_bounds_max_bytes() {
-    let config = crate::KafkaConfig {
+    let config = KafkaConfig {
         fetch_bytes_max: 1000,
-        ..crate::KafkaConfig::default()
+        ..KafkaConfig::default()
     };
     let mut talk = Conversation::with(config);
     talk.request(&request(11, 1), 11);

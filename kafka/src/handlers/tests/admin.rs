@@ -146,7 +146,7 @@ fn topics_come_in_pages_that_end_within_a_topic() {
 }
 
 #[test]
-fn an_election_finds_the_leader_there_is() {
+fn an_unclean_election_finds_the_leader_there_is() {
     let wanted = |name: &str, partitions| {
         build!(TopicPartitions {
             topic: text(name),
@@ -154,6 +154,7 @@ fn an_election_finds_the_leader_there_is() {
         })
     };
     let request = build!(ElectLeadersRequest {
+        election_type: 1,
         topic_partitions: Some(vec![wanted("a", vec![0, 9]), wanted("c", vec![0])]),
     });
     let response = Conversation::new().converse(&request, 2, answer(&["a"]));
@@ -207,7 +208,7 @@ fn there_is_one_directory_with_the_bytes_of_each_partition() {
         Command::Survey(SurveyCommand::Space { .. }) => {
             Reply::Survey(SurveyReply::Space(Some((10, 90))))
         }
-        Command::Survey(SurveyCommand::Partitions { .. }) => {
+        Command::Survey(SurveyCommand::Replicas { .. }) => {
             let rows = pages
                 .next()
                 .unwrap_or_default()

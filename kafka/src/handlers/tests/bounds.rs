@@ -54,6 +54,7 @@ fn a_topic_named_again_is_described_once() {
             cluster_id: String::new(),
             controller: BrokerId::new(1),
             brokers: Vec::new(),
+            fenced: Vec::new(),
             topics: vec![unknown(name("a")), unknown(name("b"))],
         }))
     });

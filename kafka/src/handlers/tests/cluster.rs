@@ -44,6 +44,7 @@ pub(super) fn view(topics: Vec<(TopicKey, Result<TopicView, MetadataError>)>) ->
         cluster_id: "AAAAAAAAAAAAAAAAAAAAAA".into(),
         controller: BrokerId::new(1),
         brokers: vec![endpoint()],
+        fenced: Vec::new(),
         topics,
     }))
 }
@@ -477,4 +478,40 @@ fn a_producer_that_names_an_identity_gets_a_fresh_one() {
     }
     assert_eq!(Conversation::new().local(&ask(7, -1), 3).error_code, 42);
     assert_eq!(Conversation::new().local(&ask(-1, 2), 3).error_code, 42);
+}
+
+#[test]
+fn another_broker_is_named_by_its_listener_of_the_same_name() {
+    let ask = |listener: &str| {
+        let config = KafkaConfig {
+            broker: BrokerId::new(2),
+            listener: listener.into(),
+            ..KafkaConfig::default()
+        };
+        let mut reply = view(vec![(TopicKey::Name("t".into()), Ok(topic("t")))]);
+        if let Reply::Topic(TopicReply::Described(view)) = &mut reply {
+            view.brokers[0].listeners = vec![api::metadata::ListenerEndpoint {
+                name: "apps".into(),
+                host: "inside".into(),
+                port: 9093,
+            }];
+        }
+        Conversation::with(config).round(&MetadataRequest::default(), 12, |_| reply)
+    };
+    let known = ask("apps");
+    assert_eq!(
+        (known.brokers[0].host.as_str(), known.brokers[0].port),
+        ("inside", 9093)
+    );
+    assert_eq!(known.topics[0].partitions[0].leader_id, 1);
+    let missing = ask("people");
+    let partition = &missing.topics[0].partitions[0];
+    assert_eq!(
+        (
+            missing.brokers.len(),
+            partition.leader_id,
+            partition.error_code
+        ),
+        (0, -1, 72)
+    );
 }

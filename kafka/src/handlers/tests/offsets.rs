@@ -566,6 +566,7 @@ fn names() -> Reply {
         cluster_id: String::new(),
         controller: BrokerId::new(1),
         brokers: Vec::new(),
+        fenced: Vec::new(),
         topics: vec![
             (name("gone"), Err(api::error::MetadataError::UnknownTopic)),
             (name("t"), Ok(topic)),

@@ -51,6 +51,7 @@ fn request(session: (i32, i32), parts: &[(&str, i32, i64)]) -> FetchRequest {
 /// Answers of the partitions of a request: which have records.
 fn answers(request: &FetchRequest, full: &[i32], end: i64) -> Vec<PartitionAnswer> {
     let answer = |asked: &PartitionAsked| PartitionAnswer {
+        leader: None,
         index: asked.index,
         code: 0,
         high_watermark: end,
