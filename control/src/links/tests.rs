@@ -1,3 +1,5 @@
+//! Links over real sockets: evidence, refusals, bounds and the hand-over.
+
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::sync::LazyLock;

@@ -1,3 +1,5 @@
+//! Channels in memory: who is accepted, and what arrives.
+
 use std::sync::Arc;
 
 use bytes::Bytes;
