@@ -20,12 +20,13 @@ def test_a_sound_history_passes():
 
 @pytest.mark.parametrize("lines, log, counted", [
     (LINES, LOG[:1], {"lost"}),
+    ([*LINES, b"acked 0 None w:6"], LOG, {"lost"}),
     (LINES, [*LOG, (0, 2, b"w:3")], {"duplicated"}),
     (LINES, [LOG[0], (1, 0, b"w:3")], set()),
     ([*LINES, b"read 0 1 w:6"], LOG, set()),
     ([*LINES, b"committed 0 1"], LOG, {"offsets that went back"}),
     ([*LINES, b"failed timed out"], LOG, {"errors"}),
-], ids=["lost", "duplicated", "moved", "uncommitted read", "offset went back", "error"])
+], ids=["lost", "lost without an offset", "duplicated", "moved", "uncommitted read", "offset went back", "error"])
 def test_an_anomaly_is_found(lines, log, counted):
     assert {name for name, count in journal_of(lines).count(log).items() if count} == {"acknowledged"} | counted
     with pytest.raises(AssertionError):

@@ -19,7 +19,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartiti
 from history import History, Violation
 
 PARTITIONS = 3
-INTERVAL_MS = 10
+INTERVAL_MS = 20
 # The default is 30 s or more. A client would wait that long for a silent broker, however fast the cluster replaces it.
 REQUEST_TIMEOUT_MS = 2000
 PATIENCE_SECONDS = 120
@@ -42,7 +42,7 @@ class Journal:
     def note(self, line):
         match line.split():
             case [b"acked", partition, offset, name]:
-                self.acked.append((int(partition), int(offset), name))
+                self.acked.append((int(partition), None if offset == b"None" else int(offset), name))
                 self.ack_times[int(partition)].append(time.monotonic())
             case [b"read", partition, offset, name]:
                 self.read.add((int(partition), int(offset), name))
@@ -75,12 +75,15 @@ class Journal:
         """Raises at the first anomaly."""
         assert not self.errors, f"the client reported errors: {self.errors[:3]}"
         assert not self.regressions, self.regressions[0]
-        for record in self.acked:
+        # librdkafka reports no offset for a batch that timed out and was confirmed by the success of the next one.
+        offsets = {value.rstrip(b"."): offset for _, offset, value in log}
+        acked = [(partition, offsets.get(name, -1) if offset is None else offset, name) for partition, offset, name in self.acked]
+        for record in acked:
             self.history.acknowledge(*record)
         for record in log:
             self.history.deliver(*record)
         self.history.finish()
-        assert self.read == set(self.acked), f"the group and the log differ in {sorted(self.read ^ set(self.acked))[:3]}"
+        assert self.read == set(acked), f"the group and the log differ in {sorted(self.read ^ set(acked))[:3]}"
 
 
 class Workload:

@@ -106,6 +106,25 @@ const STAGES: &[Stage] = &[
         ],
     },
     Stage {
+        name: "cluster faults",
+        turn: 2,
+        looks_at: &[
+            "broker/",
+            "cluster/",
+            "control/",
+            "kafka/",
+            "model/",
+            "raft/",
+            "shards/",
+            "src/",
+            "storage/",
+            "tests/blackbox/",
+            "tests/cluster/",
+            "tests/compat/go/",
+            "tests/powercut/",
+        ],
+    },
+    Stage {
         name: "epoll driver",
         turn: 1,
         looks_at: &[
