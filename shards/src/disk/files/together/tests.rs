@@ -34,6 +34,7 @@ fn make(driver: Driver, root: &Path, whole: Option<std::fs::File>, count: usize)
         whole,
         filler,
         housekeeping: None,
+        cutting: None,
     }
     .carry_out_all(requests.collect());
     let letters = std::iter::from_fn(|| mailbox.try_receive());
