@@ -25,6 +25,8 @@ pub(crate) const PORT: u16 = 9393;
 pub(crate) struct PeerConfig {
     /// Port zero lets the system choose.
     pub(crate) address: SocketAddr,
+    /// Whether the operator named a port. Otherwise a member keeps the one that the other brokers know.
+    pub(crate) is_port_chosen: bool,
     /// The advertised address; an address of the listener if `None`.
     pub(crate) advertise: Option<Endpoint>,
     /// `peer-allow-open`: a member may start without the logins that it required before.
@@ -35,13 +37,14 @@ impl Default for PeerConfig {
     fn default() -> Self {
         Self {
             address: SocketAddr::from(([127, 0, 0, 1], PORT)),
+            is_port_chosen: false,
             advertise: None,
             allows_open: false,
         }
     }
 }
 
-/// Binds the peer port. In place of port 0 it first tries `last`, which the other brokers know.
+/// Binds the peer port. Unless one was chosen, it first tries the `last` one.
 ///
 /// # Errors
 /// The address cannot be had.
@@ -49,7 +52,7 @@ pub(super) fn bind(config: &ServeConfig, last: Option<u16>) -> Result<PeerPort, 
     let address = config.peer.address;
     let refused = |source| ListenError { address, source };
     let again = last
-        .filter(|_| address.port() == 0)
+        .filter(|_| !config.peer.is_port_chosen)
         .and_then(|port| TcpListener::bind((address.ip(), port)).ok());
     let listener = again
         .map_or_else(|| TcpListener::bind(address), Ok)

@@ -82,7 +82,7 @@ pub(crate) const KEYS: &[Key] = &[
         "",
         None,
         "Address and port for other brokers, opened once this broker invites or joins. The default is the address of the first \
-         Kafka listener with port 9393, or with a free port if that listener has port 0.",
+         Kafka listener with port 9393, or with a free port if that listener has port 0. A member keeps its last port.",
     ),
     key(
         "peer-advertise",

@@ -38,8 +38,8 @@ def refused(data, *flags, inside=lambda *command: command, **variables):
 
 
 def contents(folder):
-    """The files that hold anything, except the lock."""
-    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file() and "lock" not in path.name}
+    """Every file except the lock."""
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file() and path.name != "LOCK"}
 
 
 def values(node, topic, count):

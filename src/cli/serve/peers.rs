@@ -46,6 +46,7 @@ pub(super) fn config(settings: &Settings, listeners: &[Listener]) -> Result<Peer
     }
     Ok(PeerConfig {
         address: listen.as_ref().map_or(Ok(beside_kafka), resolve)?,
+        is_port_chosen: listen.as_ref().is_some_and(|listen| listen.port != Some(0)),
         // As for clients, a host name is advertised unresolved.
         advertise: given("peer-advertise")?
             .or(listen.filter(|listen| !listen.host.is_empty() && listen.ip().is_none())),
