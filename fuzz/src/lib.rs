@@ -11,6 +11,7 @@ pub mod backup_files;
 pub mod batch;
 pub mod codec;
 pub mod configuration;
+pub mod control_frames;
 pub mod coordinator_log;
 pub mod errand;
 pub mod group_members;

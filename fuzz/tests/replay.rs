@@ -16,6 +16,7 @@ const TARGETS: &[Target] = &[
     ("batch", rapidmq_fuzz::batch::run),
     ("codec", rapidmq_fuzz::codec::run),
     ("configuration", rapidmq_fuzz::configuration::run),
+    ("control_frames", rapidmq_fuzz::control_frames::run),
     ("coordinator_log", rapidmq_fuzz::coordinator_log::run),
     ("errand", rapidmq_fuzz::errand::run),
     ("group_members", rapidmq_fuzz::group_members::run),

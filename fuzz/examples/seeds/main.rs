@@ -10,6 +10,7 @@ mod coordinators;
 mod kafka;
 mod logins;
 mod metadata;
+mod quorum;
 mod raft;
 mod recovery;
 mod storage;
@@ -30,6 +31,8 @@ fn main() -> io::Result<()> {
     write("kafka_stream", &kafka::streams())?;
     write("login", &logins::streams())?;
     write("metadata_codec", &metadata::commands_and_images())?;
+    write("metadata_codec", &quorum::members())?;
+    write("control_frames", &quorum::frames())?;
     write("raft_files", &raft::files())?;
     write("raft_message", &raft::messages())?;
     write("recovery", &recovery::damage())?;
