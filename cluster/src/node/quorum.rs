@@ -42,6 +42,9 @@ impl Node {
             observers: Vec::new(),
         };
         let mut members = self.host.members();
+        // The seat of a replaced disk must not make its broker look like a voter.
+        let admitted = |node| self.image.membership().member(broker_of(node));
+        members.retain(|member| admitted(member.node).is_none_or(|now| now.raft_id == member.node));
         members.sort_by_key(|member| broker_of(member.node));
         for Member {
             node,

@@ -104,6 +104,19 @@ fn a_wiped_voter_returns_under_a_new_raft_id_and_its_old_disk_is_refused() {
 }
 
 #[test]
+fn a_replaced_voter_is_shown_as_an_observer_until_its_promotion() {
+    let mut world = World::of(1, 3);
+    world.kill(2);
+    world.within(500, |world| !world.is_active(0, 3));
+    let invitation = world.invite(0).unwrap();
+    world.admit(0, invitation, (Some(3), 9)).unwrap();
+    world.pass(100);
+    let view = world.node(1).quorum();
+    assert_eq!((view.voters.len(), view.observers.len()), (2, 1));
+    assert_eq!(world.voters(1), [1, 2, 3]);
+}
+
+#[test]
 fn a_directory_that_was_rolled_back_is_refused_at_every_start() {
     for victim in [0, 2] {
         let mut world = World::of(1, 3);
