@@ -12,6 +12,7 @@ pub mod batch;
 pub mod codec;
 pub mod configuration;
 pub mod control_frames;
+pub mod controller_message;
 pub mod coordinator_log;
 pub mod errand;
 pub mod group_members;

@@ -17,6 +17,7 @@ const TARGETS: &[Target] = &[
     ("codec", rapidmq_fuzz::codec::run),
     ("configuration", rapidmq_fuzz::configuration::run),
     ("control_frames", rapidmq_fuzz::control_frames::run),
+    ("controller_message", rapidmq_fuzz::controller_message::run),
     ("coordinator_log", rapidmq_fuzz::coordinator_log::run),
     ("errand", rapidmq_fuzz::errand::run),
     ("group_members", rapidmq_fuzz::group_members::run),

@@ -6,6 +6,7 @@
 //! Source: docs/design/testing.md#fuzzing.
 
 mod batches;
+mod controller;
 mod coordinators;
 mod kafka;
 mod logins;
@@ -30,6 +31,7 @@ fn main() -> io::Result<()> {
     write("kafka_request", &kafka::requests())?;
     write("kafka_stream", &kafka::streams())?;
     write("login", &logins::streams())?;
+    write("controller_message", &controller::messages())?;
     write("metadata_codec", &metadata::commands_and_images())?;
     write("metadata_codec", &quorum::members())?;
     write("control_frames", &quorum::frames())?;

@@ -77,7 +77,11 @@ pub(crate) fn commands_and_images() -> Vec<Seed> {
     let mut seeds = Vec::new();
     let mut image = Image::default();
     seeds.push(("image-empty".to_owned(), chosen(1, &encode_image(&image))));
-    for (index, (name, command)) in (1_u64..).zip(commands()) {
+    let mut all = commands();
+    all.extend(crate::controller::commands(MetaIndex::new(
+        all.len() as u64 + 1,
+    )));
+    for (index, (name, command)) in (1_u64..).zip(all) {
         let bytes = encode_command(&command).expect("the command is legal");
         seeds.push((format!("command-{name}"), chosen(0, &bytes)));
         (image, _, _) = StateMachine::apply(&image, MetaIndex::new(index), &command);
