@@ -56,6 +56,8 @@ pub struct ReplicationView {
     pub partitions: u64,
     /// Partitions that their preferred replica could lead, but does not.
     pub not_preferred: u64,
+    /// Partitions that will get further replicas.
+    pub growing: u64,
     /// The partitions below strength, worst first.
     pub weak: Vec<WeakPartition>,
 }

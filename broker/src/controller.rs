@@ -27,7 +27,7 @@ use bytes::Bytes;
 use model::ids::{BrokerId, ShardId};
 use model::time::Instant;
 
-use crate::metadata::{Image, MetadataCommand, Profile};
+use crate::metadata::{Image, MetadataCommand, Profile, Routes};
 use crate::ports::{Answer, Notice, Question, Report};
 use context::Context;
 use inquiry::Inquiries;
@@ -178,6 +178,11 @@ impl Agent {
             controller.excuse_pause(pause);
         }
         self.dispatch(event);
+        debug_assert_eq!(
+            self.controller.is_some(),
+            self.context.quorum.leader == Some(self.context.own.broker),
+            "the controller runs exactly on the leader"
+        );
         if now >= self.beat_at {
             self.beat();
         }
@@ -277,6 +282,11 @@ impl Agent {
                 controller.handle_register(context, new);
             }
             (Message::Heartbeat(_) | Message::Register(_), _) => {}
+            (Message::Stranded(index), _) if index < context.image.index() => {
+                context.send(from, Message::Routes(Routes::of(&context.image)))
+            }
+            (Message::Stranded(_), _) => {}
+            (Message::Routes(routes), _) => self.session.handle_routes(context, routes),
             (Message::Ack(ack), _) => self.session.handle_ack(context, from, ack),
             (Message::Refused(incarnation), _) => self.session.handle_refused(context, incarnation),
             (Message::Summarize(ticket, partitions), _) => {

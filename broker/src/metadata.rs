@@ -23,6 +23,7 @@ pub mod plan;
 pub mod quotas;
 mod replicas;
 pub mod restored;
+mod routes;
 pub mod settings;
 mod strength;
 pub mod telemetry;
@@ -57,6 +58,7 @@ pub use replicas::{
     DAMAGE_MAX, Damage, Election, ElectionKind, Fitness, KeyRange, PartitionChange,
     PartitionRequest, PartitionState, REQUESTS_MAX, Registration, ReplicaCommand,
 };
+pub use routes::Routes;
 pub use settings::{TimestampType, TopicSettings};
 pub use strength::FACTOR_MARK;
 pub use users::{User, UserChange};

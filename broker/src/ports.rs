@@ -17,7 +17,9 @@ use model::offset::{LeaderEpoch, Offset};
 use model::time::Instant;
 
 use crate::handover::Handover;
-use crate::metadata::{BrokerEpoch, Change, Damage, Image, MetadataCommand, MetadataResult};
+use crate::metadata::{
+    BrokerEpoch, Change, Damage, Image, MetadataCommand, MetadataResult, Routes,
+};
 use crate::peer::PeerCore;
 
 /// A shard's request to the control core.
@@ -92,6 +94,8 @@ pub enum Notice {
     Registered(BrokerEpoch),
     /// The controller will not fence this broker for silence before this time.
     Lease(Instant),
+    /// No controller answers, and another broker knows newer leaders.
+    Routes(Arc<Routes>),
     /// Give a sign of life.  Answer: [`Report::Health`].
     Probe,
     /// Describe logs for an election.  Answer: [`Report::Summaries`].

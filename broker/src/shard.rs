@@ -57,7 +57,7 @@ use crate::coordinator::Host;
 use crate::deadlines::{Deadlines, TimerId};
 use crate::group::{GroupConfig, Groups};
 use crate::login::Logins;
-use crate::metadata::{Image, telemetry};
+use crate::metadata::{Image, Routes, telemetry};
 use crate::partition::lookup::Deleter;
 use crate::peer::{PeerInput, PeerOutput};
 use crate::ports::{CoreMessage, Proposal};
@@ -191,6 +191,8 @@ pub struct Shard {
     config: ShardConfig,
     store: Store,
     image: Arc<Image>,
+    /// Leaders that another broker knows, while no controller answers.
+    routes: Option<Arc<Routes>>,
     directory: Directory,
     peers: Peers,
     groups: Host<Groups>,
@@ -255,6 +257,7 @@ impl Shard {
             marker_hold: None,
             deadlines: Deadlines::default(),
             retries: Retries::default(),
+            routes: None,
             proposals: Proposals::default(),
             producer_ids: ProducerIds::default(),
             quotas: Rc::new(quotas),

@@ -208,6 +208,10 @@ impl Ballot {
         self.repeat_at = context.now.after(RETRY_INTERVAL);
         self.opened = context.now;
         let election = choose(tp, state, &logs);
+        debug_assert!(
+            election.is_none_or(|one| image.is_active(one.leader)),
+            "only an active broker is proposed"
+        );
         let name = || {
             format!(
                 "{}/{}",
@@ -251,6 +255,10 @@ fn choose(tp: TopicPartition, state: &PartitionState, logs: &[ReplicaLog]) -> Op
             .collect();
         (longest(state, logs, &eligible)?, ElectionKind::Compared)
     };
+    debug_assert!(
+        candidates(state).contains(&best.broker),
+        "only a candidate wins"
+    );
     Some(Election {
         tp,
         partition_epoch: state.partition_epoch,

@@ -36,6 +36,10 @@ pub(super) fn plan(image: &Image) -> Vec<(TopicPartition, BrokerId)> {
         added.take(ADDING_MAX.saturating_sub(adding)).collect()
     };
     let internal = of_kind(true);
+    debug_assert!(
+        internal.len() <= crate::metadata::REQUESTS_MAX,
+        "the replicas fit one command"
+    );
     if internal.is_empty() {
         of_kind(false)
     } else {

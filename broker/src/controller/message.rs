@@ -6,18 +6,18 @@
 //! Source: docs/design/controller.md#sessions.
 
 use bytes::Bytes;
-use model::ids::{BrokerId, MetaIndex, ShardId, TopicPartition};
+use model::ids::{BrokerId, MetaIndex, ShardId, TopicId, TopicPartition};
 use model::offset::Offset;
 use model::time::Instant;
 use model::wire::{DecodeError, Reader, RecordKind, Writer};
 
 use crate::metadata::codec::replicas::{
-    DAMAGES, TP_BYTES, first_version, put_choice, put_optional, put_process, put_registration,
-    put_shards, put_tp, take_choice, take_epoch, take_optional, take_process, take_registration,
-    take_shards, take_tp,
+    DAMAGES, TP_BYTES, first_version, put_addresses, put_choice, put_optional, put_process,
+    put_registration, put_shards, put_tp, take_addresses, take_choice, take_epoch, take_optional,
+    take_process, take_registration, take_shards, take_tp,
 };
 use crate::metadata::codec::{put_list, take_list};
-use crate::metadata::{BrokerEpoch, Registration};
+use crate::metadata::{BrokerEpoch, Registration, Routes};
 use crate::ports::LogSummary;
 
 const HEARTBEAT: RecordKind = first_version(1);
@@ -26,6 +26,8 @@ const REGISTER: RecordKind = first_version(3);
 const REFUSED: RecordKind = first_version(4);
 const SUMMARIZE: RecordKind = first_version(5);
 const SUMMARIES: RecordKind = first_version(6);
+const STRANDED: RecordKind = first_version(7);
+const ROUTES: RecordKind = first_version(8);
 
 /// One message between two agents.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +44,10 @@ pub enum Message {
     Summarize(u64, Vec<TopicPartition>),
     /// One core's answer to `Summarize`.
     Summaries(Summaries),
+    /// The sender reaches no controller, and asks for routes that are newer than this index.
+    Stranded(MetaIndex),
+    /// The answer to `Stranded`, if the receiver has newer metadata.
+    Routes(Routes),
 }
 
 /// A sign of life.
@@ -116,6 +122,10 @@ impl Message {
             Self::Summarize(ticket, partitions) => out.record(SUMMARIZE, |out| {
                 put_list(out.u64(*ticket), partitions, put_tp)
             }),
+            Self::Stranded(index) => out.record(STRANDED, |out| {
+                out.u64(index.get());
+            }),
+            Self::Routes(routes) => out.record(ROUTES, |out| put_routes(out, routes)),
             Self::Summaries(all) => out.record(SUMMARIES, |out| {
                 put_list(
                     out.u64(all.ticket).u64(all.epoch.get()),
@@ -154,6 +164,8 @@ impl Message {
                 epoch: MetaIndex::new(from.u64()?),
                 logs: take_list(from, TP_BYTES, take_summary)?,
             }),
+            STRANDED => Self::Stranded(MetaIndex::new(from.u64()?)),
+            ROUTES => Self::Routes(take_routes(from)?),
             RecordKind { .. } => return record.skip().map(|()| None),
         };
         from.end()?;
@@ -164,9 +176,12 @@ impl Message {
     pub(super) const fn addressee(&self) -> Option<[u8; 16]> {
         match self {
             Self::Ack(Ack { incarnation, .. }) | Self::Refused(incarnation) => Some(*incarnation),
-            Self::Heartbeat(_) | Self::Register(_) | Self::Summarize(..) | Self::Summaries(_) => {
-                None
-            }
+            Self::Heartbeat(_)
+            | Self::Register(_)
+            | Self::Summarize(..)
+            | Self::Summaries(_)
+            | Self::Stranded(_)
+            | Self::Routes(_) => None,
         }
     }
 }
@@ -244,5 +259,40 @@ fn take_summary(from: &mut Reader<'_>) -> Result<LogSummary, DecodeError> {
         end: Offset::new(from.u64()?),
         floor: Offset::new(from.u64()?),
         damage: take_optional(from, |from| take_choice(from, &DAMAGES))?,
+    })
+}
+
+fn put_routes(out: &mut Writer, routes: &Routes) {
+    put_list(out.u64(routes.index.get()), &routes.brokers, put_addresses);
+    out.count(routes.leaders.len());
+    for (topic, leaders) in &routes.leaders {
+        put_list(
+            out.raw(topic.as_bytes()),
+            leaders,
+            |out, (leader, epoch)| {
+                put_optional(out, leader.map(BrokerId::get), Writer::u32);
+                out.u32(epoch.get());
+            },
+        );
+    }
+}
+
+fn take_routes(from: &mut Reader<'_>) -> Result<Routes, DecodeError> {
+    let leader = |from: &mut Reader<'_>| {
+        Ok((
+            take_optional(from, Reader::u32)?.map(BrokerId::new),
+            take_epoch(from)?,
+        ))
+    };
+    let topic = |from: &mut Reader<'_>| {
+        Ok((
+            TopicId::from_bytes(from.array()?),
+            take_list(from, 5, leader)?,
+        ))
+    };
+    Ok(Routes {
+        index: MetaIndex::new(from.u64()?),
+        brokers: per_broker(from, take_addresses)?,
+        leaders: take_list(from, 20, topic)?.into_iter().collect(),
     })
 }

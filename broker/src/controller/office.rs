@@ -61,6 +61,11 @@ pub(super) struct Controller {
 
 impl Controller {
     pub(super) fn new(context: &Context, predecessor: Option<BrokerId>) -> Self {
+        debug_assert_eq!(
+            context.quorum.leader,
+            Some(context.own.broker),
+            "only the leader takes office"
+        );
         let mut controller = Self {
             contacts: BTreeMap::new(),
             echoes: BTreeMap::new(),
@@ -304,6 +309,15 @@ impl Controller {
             self.contacts.contains_key(&id),
             "only a registered process is challenged"
         );
+        debug_assert!(
+            context
+                .registration(Process {
+                    broker: id,
+                    incarnation: claimant
+                })
+                .is_none(),
+            "a process is not its own rival"
+        );
         let Some(contact) = self.contacts.get_mut(&id) else {
             return;
         };
@@ -340,6 +354,12 @@ impl Controller {
             .after(ECHO_VALIDITY)
             .since(context.now)
             .min(LEASE_MAX);
+        debug_assert!(
+            self.contacts
+                .get(&id)
+                .is_some_and(|one| length.is_zero() || context.now.after(length) < one.expires),
+            "a lease ends before its session"
+        );
         (!length.is_zero()).then_some(length)
     }
 

@@ -6,6 +6,7 @@
 //! Source: docs/design/controller.md#sessions, docs/design/controller.md#registration.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use api::replication::Pulse;
@@ -16,11 +17,14 @@ use super::context::Context;
 use super::cores::Cores;
 use super::message::{Ack, Heartbeat, Message, Summaries};
 use super::{Action, AgentConfig, LEASE_MAX, Note, Process, Refusal, SESSION_TIMEOUT};
-use crate::metadata::{BrokerEpoch, DAMAGE_MAX, Damage, Registration, Standing, shard_of};
+use crate::metadata::{BrokerEpoch, DAMAGE_MAX, Damage, Registration, Routes, Standing, shard_of};
 use crate::ports::{LogSummary, Notice};
 
 /// How long a stop waits for the controller. Without a quorum no answer comes.
 const HANDOVER_MAX: Duration = Duration::from_secs(2);
+
+/// Unanswered heartbeats after which the broker asks others for routes: the length of a lease.
+const STRANDED_BEATS: usize = 8;
 
 /// Leases that wait for metadata. Older ones have expired anyway.
 const LEASES_WAITING_MAX: usize = 16;
@@ -49,6 +53,10 @@ pub(super) struct Session {
     ack: Option<(Ack, Instant)>,
     leases: VecDeque<(MetaIndex, Instant)>,
     lease_end: Instant,
+    /// Heartbeats since the last acknowledgement of any controller.
+    unanswered: usize,
+    /// The index of the newest routes from another broker.
+    borrowed: MetaIndex,
     down: BTreeMap<BrokerId, BrokerEpoch>,
     /// The asking broker and its ticket, by the ticket that a core got.
     requests: BTreeMap<u64, (BrokerId, u64)>,
@@ -64,6 +72,8 @@ impl Session {
             ack: None,
             leases: VecDeque::new(),
             lease_end: Instant::ZERO,
+            unanswered: 0,
+            borrowed: MetaIndex::default(),
             down: BTreeMap::new(),
             requests: BTreeMap::new(),
         }
@@ -72,6 +82,7 @@ impl Session {
     pub(super) fn beat(&mut self, context: &mut Context) {
         if matches!(self.phase, Phase::Starting | Phase::Serving) {
             self.cores.beat(context);
+            self.ask_for_routes(context);
         }
         self.finish_handover(context);
         self.call(context);
@@ -131,6 +142,7 @@ impl Session {
         if !is_of_controller || ack.incarnation != context.own.incarnation {
             return;
         }
+        self.unanswered = 0;
         if let Some(end) = ack.lease {
             if self.leases.len() == LEASES_WAITING_MAX {
                 self.leases.pop_front();
@@ -188,6 +200,10 @@ impl Session {
         if self.phase != Phase::Serving {
             return;
         }
+        debug_assert!(
+            self.registered.is_some(),
+            "a summary is given under a broker epoch"
+        );
         for shard in self.cores.responsive() {
             let is_here = |tp: &TopicPartition| {
                 shard_of(tp.topic, tp.partition, self.config.profile.cores) == shard
@@ -232,6 +248,16 @@ impl Session {
         }
     }
 
+    pub(super) fn handle_routes(&mut self, context: &mut Context, routes: Routes) {
+        if self.phase == Phase::Serving && routes.index > self.borrowed.max(context.image.index()) {
+            self.borrowed = routes.index;
+            let notice = Notice::Routes(Arc::new(routes));
+            self.cores
+                .responsive()
+                .for_each(|shard| context.act(Action::Notify(shard, notice.clone())));
+        }
+    }
+
     pub(super) fn pulse(&self, context: &Context) -> Pulse {
         let ack = self
             .ack
@@ -242,6 +268,25 @@ impl Session {
             voters: context.quorum.voters.clone(),
             unreachable: self.evidence(context).map(|(broker, _)| broker).collect(),
             lag: ack.map_or_else(|| self.cores.lag(), |(ack, _)| ack.lag.clone()),
+        }
+    }
+
+    /// Asks the other brokers in turn. Clients that only know this broker would otherwise never find the new leaders.
+    fn ask_for_routes(&mut self, context: &mut Context) {
+        self.unanswered += 1;
+        if self.phase != Phase::Serving || self.unanswered < STRANDED_BEATS {
+            return;
+        }
+        let others: Vec<_> = context
+            .image
+            .broker_ids()
+            .filter(|id| *id != context.own.broker)
+            .collect();
+        if let Some(turn) = self.unanswered.checked_rem(others.len()) {
+            context.send(
+                others[turn],
+                Message::Stranded(self.borrowed.max(context.image.index())),
+            );
         }
     }
 
@@ -286,6 +331,11 @@ impl Session {
             damage.is_sorted_by_key(|(_, damage)| *damage),
             "holes are cut off before losses"
         );
+        debug_assert_eq!(
+            self.phase,
+            Phase::Starting,
+            "an attestation describes the disk at the start"
+        );
         let is_all_lossy = matches!(damage.get(DAMAGE_MAX), Some((_, Damage::Lossy)));
         damage.truncate(DAMAGE_MAX);
         Registration {
@@ -323,6 +373,10 @@ impl Session {
         {
             self.lease_end = self.lease_end.max(end);
         }
+        debug_assert!(
+            self.lease_end <= context.now.after(LEASE_MAX),
+            "no lease is longer than the maximum"
+        );
         if self.lease_end > before && self.phase != Phase::Stopped {
             for shard in self.cores.responsive() {
                 context.act(Action::Notify(shard, Notice::Lease(self.lease_end)));

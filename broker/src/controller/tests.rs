@@ -10,7 +10,7 @@ mod rig;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::metadata::ConfigOp;
+use api::metadata::{ConfigOp, TopicFilter};
 use api::replication::ElectionError;
 use model::ids::ShardId;
 use model::offset::{LeaderEpoch, Offset};
@@ -20,7 +20,7 @@ use super::operator::{plan_preferred, plan_unclean};
 use super::{Action, Event, Note, Process, Refusal};
 use crate::metadata::tests::replicating::{b, tp};
 use crate::metadata::tests::{id, spec, topic_change};
-use crate::metadata::{Damage, MetadataCommand, OFFSETS_TOPIC, ReplicaCommand};
+use crate::metadata::{Damage, MetadataCommand, OFFSETS_TOPIC, ReplicaCommand, metadata_view};
 use crate::ports::{Answer, CoreHealth, LogSummary, Notice, Question, Report};
 use rig::Rig;
 
@@ -170,6 +170,30 @@ fn a_broker_with_old_metadata_gets_no_lease() {
     assert!(!rig.has_lease(1));
     rig.tell(1, Event::Image(Arc::clone(&rig.image)));
     assert!(rig.has_lease(1));
+}
+
+#[test]
+fn a_broker_that_is_cut_off_from_the_controller_borrows_the_new_leaders() {
+    let mut rig = Rig::new();
+    let mut view = metadata_view(
+        &rig.image,
+        &crate::BrokerConfig::default(),
+        &TopicFilter::All,
+    );
+    rig.node(1).is_behind = true;
+    rig.node(1).said.clear();
+    rig.cut = Some([b(1), b(3)]);
+    rig.wait(10_000);
+    let [Action::Notify(_, Notice::Routes(routes)), _] = &rig.node(1).said[..] else {
+        panic!("each core hears it once")
+    };
+    routes.correct(&mut view);
+    assert_eq!((view.brokers.len(), view.controller), (2, b(2)));
+    assert_eq!(
+        view.topics[0].1.as_ref().unwrap().partitions[0].leader,
+        Some(b(2))
+    );
+    assert_eq!(routes.leader(tp()).unwrap().epoch.get(), 1);
 }
 
 #[test]

@@ -47,6 +47,12 @@ pub(super) fn place(image: &Image, spread: Spread) -> Vec<Vec<BrokerId>> {
             .zip(rest)
             .for_each(|(replicas, rest)| replicas.extend(rest));
     }
+    debug_assert!(
+        assignment
+            .iter()
+            .all(|one| one.len() == usize::from(spread.replicas)),
+        "every partition gets its factor"
+    );
     assignment
 }
 

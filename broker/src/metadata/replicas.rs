@@ -287,6 +287,10 @@ impl PartitionState {
     pub fn settle(&mut self, fitness: impl Fn(BrokerId) -> Fitness) {
         let successor = self.successor(&fitness);
         if successor != self.leader {
+            debug_assert!(
+                successor.is_none_or(|one| self.isr.contains(&one) || self.elr.contains(&one)),
+                "a successor holds every committed record"
+            );
             self.lead(successor);
         }
         if self.has_min_isr() {
@@ -338,6 +342,10 @@ impl PartitionState {
 
     /// Raises the leader epoch without an election.
     pub(super) fn raise_epoch(&mut self, epoch: LeaderEpoch) {
+        debug_assert!(
+            i32::try_from(epoch.get()).is_ok(),
+            "the epoch fits the wire"
+        );
         // A sole replica proposes nothing, and its record keeps the format that older builds read.
         if epoch > self.leader_epoch && !self.is_unreplicated() {
             self.partition_epoch = self.partition_epoch.wrapping_add(1);

@@ -81,6 +81,7 @@ pub fn replication_view(image: &Image) -> ReplicationView {
         "the nodes can be searched"
     );
     for topic in image.topics() {
+        let wanted = topic.factor_wanted().min(all.nodes.len());
         for (tp, state) in topic.records() {
             for id in &state.replicas {
                 if let Ok(at) = all.nodes.binary_search_by_key(id, |node| node.endpoint.id) {
@@ -89,6 +90,7 @@ pub fn replication_view(image: &Image) -> ReplicationView {
                     all.nodes[at].leaders += u64::from(state.leader == Some(*id));
                 }
             }
+            all.growing += u64::from(state.replicas.len() < wanted);
             let displaced = state
                 .replicas
                 .first()

@@ -10,10 +10,14 @@ use api::metadata::Leader;
 use model::ids::TopicPartition;
 
 use super::Shard;
+use crate::metadata::Routes;
 
 impl Shard {
-    /// The leader of a partition in this core's image.
+    /// The leader of a partition as far as this core knows.
     pub(super) fn leader_of(&self, tp: TopicPartition) -> Option<Leader> {
+        if let Some(leader) = self.newer_routes().and_then(|routes| routes.leader(tp)) {
+            return Some(leader);
+        }
         let topic = self.image.topic(tp.topic)?;
         let state = topic.partitions.get(tp.partition.get() as usize)?;
         let endpoint = self
@@ -24,6 +28,13 @@ impl Shard {
             endpoint: endpoint.clone(),
             epoch: state.leader_epoch,
         })
+    }
+
+    /// The routes from another broker, until this core's image has caught up with them.
+    pub(super) fn newer_routes(&self) -> Option<&Routes> {
+        self.routes
+            .as_deref()
+            .filter(|routes| routes.index > self.image.index())
     }
 
     /// The error for a partition that this core does not lead.

@@ -335,7 +335,10 @@ impl Shard {
     }
 
     pub(super) fn reply_metadata(&mut self, origin: Origin, filter: &TopicFilter) {
-        let view = metadata_view(&self.image, &self.config.broker, filter);
+        let mut view = metadata_view(&self.image, &self.config.broker, filter);
+        if let Some(routes) = self.newer_routes() {
+            routes.correct(&mut view);
+        }
         self.reply(origin, TopicReply::Described(view));
     }
 }

@@ -77,6 +77,7 @@ impl Shard {
                 }
             }
             Notice::Answer { id, answer } => self.handle_session_answer(now, id, *answer),
+            Notice::Routes(routes) => self.routes = Some(routes),
             Notice::Probe => {
                 let reports = &self.peers.reports;
                 self.report(Report::Health(CoreHealth {

@@ -3,10 +3,11 @@
 use broker::controller::message::{Ack, Heartbeat, Message, Summaries};
 use broker::metadata::{
     Damage, Election, ElectionKind, MetadataCommand, PartitionChange, PartitionRequest,
-    Registration, ReplicaCommand, Standing,
+    Registration, ReplicaCommand, Routes, Standing,
 };
 use broker::ports::LogSummary;
 use model::ids::{BrokerId, MetaIndex, PartitionId, ShardId, TopicId, TopicPartition};
+use model::offset::LeaderEpoch;
 use model::time::Instant;
 use model::wire::Writer;
 
@@ -89,6 +90,12 @@ pub(crate) fn messages() -> Vec<Seed> {
             ticket: 1,
             epoch,
             logs: vec![LogSummary::empty(TP)],
+        }),
+        Message::Stranded(MetaIndex::default()),
+        Message::Routes(Routes {
+            index: epoch,
+            brokers: vec![registration().endpoint],
+            leaders: [(TP.topic, vec![(Some(other), LeaderEpoch::ZERO)])].into(),
         }),
         Message::Refused([0; 16]),
     ] {

@@ -29,6 +29,23 @@ pub(super) fn of(view: &ReplicationView, pulse: &Pulse) -> Vec<Finding> {
             ),
         )
     });
+    let wait = || "wait; all brokers must be running for this".to_owned();
+    let due = [5, 3]
+        .into_iter()
+        .find(|due| *due <= view.nodes.len())
+        .filter(|due| pulse.voters.len() < *due);
+    let promotion = due.map(|due| {
+        (
+            format!("the metadata quorum has not grown to {due} voters yet"),
+            wait(),
+        )
+    });
+    let growth = (view.growing > 0).then(|| {
+        (
+            format!("{} partition(s) wait for further replicas", view.growing),
+            wait(),
+        )
+    });
     let pair = (view.nodes.len() == 2).then(|| {
         (
             "a cluster of two brokers tolerates no failure".to_owned(),
@@ -39,7 +56,7 @@ pub(super) fn of(view: &ReplicationView, pulse: &Pulse) -> Vec<Finding> {
         .into_iter()
         .chain(of_partitions(view))
         .chain(of_nodes(view, pulse))
-        .chain([pair]);
+        .chain([promotion, growth, pair]);
     all.flatten().collect()
 }
 

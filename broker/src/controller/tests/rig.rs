@@ -33,6 +33,8 @@ pub(super) struct Rig {
     /// By a number whose last digit is the broker id.
     pub(super) nodes: BTreeMap<u32, Node>,
     pub(super) drops_proposals: bool,
+    /// Two brokers that cannot reach each other.
+    pub(super) cut: Option<[BrokerId; 2]>,
     quorum: Leadership,
     started: u128,
     events: VecDeque<(u32, Event)>,
@@ -144,6 +146,10 @@ impl Rig {
 
     fn carry_out(&mut self, key: u32, action: Action) {
         match action {
+            Action::Send { to, .. }
+                if self
+                    .cut
+                    .is_some_and(|cut| cut.contains(&to) && cut.contains(&b(key))) => {}
             Action::Send { to, bytes, .. } if !self.nodes[&key].is_mute => {
                 let frame = Event::Frame {
                     from: self.nodes[&key].broker,

@@ -12,7 +12,7 @@ use model::ids::{BrokerId, ShardId, TopicId, TopicPartition};
 use model::offset::LeaderEpoch;
 
 use super::super::codec::REPLICAS_MAX;
-use super::super::replicas::{insert, remove};
+use super::super::replicas::{insert, next_epoch, remove};
 use super::super::{
     BrokerEpoch, BrokerState, Change, Damage, Election, ElectionKind, Fitness, Image,
     MetadataResult, PartitionChange, PartitionRequest, PartitionState, Registration,
@@ -66,6 +66,10 @@ impl Step {
             }
             state.settle(fitness);
             state.leader_epoch = LeaderEpoch::ZERO;
+            debug_assert!(
+                state.leader.is_some() || !state.elr.is_empty(),
+                "a new partition can get a leader"
+            );
             topic.partitions.push_back_mut(state);
         }
     }
@@ -122,6 +126,10 @@ impl Step {
     fn attest(&mut self, old: &BrokerState, new: &Registration) {
         let id = old.id();
         debug_assert!(!self.image.is_active(id), "a new process starts fenced");
+        debug_assert_ne!(
+            old.incarnation, new.incarnation,
+            "only a new process attests its disk"
+        );
         let damage: BTreeSet<_> = new.damage.iter().copied().collect();
         let before = self.image.clone();
         for topic in before.topics() {
@@ -307,6 +315,27 @@ impl Step {
     }
 
     fn store(&mut self, tp: TopicPartition, mut state: PartitionState) {
+        if let Some(old) = self.image.partition(tp) {
+            assert_eq!(
+                old.partition_epoch, state.partition_epoch,
+                "a change starts from the stored record"
+            );
+            debug_assert!(
+                old.leader == state.leader || state.leader_epoch >= next_epoch(old.leader_epoch),
+                "two leaders never share an epoch"
+            );
+            debug_assert!(
+                old.replicas.iter().all(|one| state.replicas.contains(one)),
+                "no replica is removed"
+            );
+            debug_assert!(
+                state
+                    .elr
+                    .iter()
+                    .all(|one| old.elr.contains(one) || old.isr.contains(one)),
+                "only a replica that was in sync becomes eligible"
+            );
+        }
         state.partition_epoch = state.partition_epoch.wrapping_add(1);
         self.image.put_partition(tp, state);
         self.changes.push(Change::Partition(tp));
@@ -320,6 +349,10 @@ fn grant(
     sender: BrokerId,
     request: &PartitionRequest,
 ) -> Outcome {
+    debug_assert!(
+        is_current(state, request.partition_epoch),
+        "the caller compared the partition epoch"
+    );
     let as_leader = require(state.leader == Some(sender), "the sender is not the leader");
     match &request.change {
         PartitionChange::Isr(members) => {

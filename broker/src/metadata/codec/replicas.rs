@@ -108,8 +108,7 @@ pub(super) fn take_command(
 }
 
 pub(crate) fn put_registration(out: &mut Writer, new: &Registration) {
-    put_endpoint(out, &new.endpoint);
-    put_listeners(out, &new.endpoint.listeners);
+    put_addresses(out, &new.endpoint);
     out.raw(&new.incarnation);
     put_optional(out, new.replaces, |out, epoch| out.u64(epoch.get()));
     put_profile(out, &new.profile);
@@ -121,10 +120,8 @@ pub(crate) fn put_registration(out: &mut Writer, new: &Registration) {
 }
 
 pub(crate) fn take_registration(from: &mut Reader<'_>) -> Result<Registration, DecodeError> {
-    let mut endpoint = take_endpoint(from)?;
-    endpoint.listeners = take_listeners(from)?;
     Ok(Registration {
-        endpoint,
+        endpoint: take_addresses(from)?,
         incarnation: from.array()?,
         replaces: take_optional(from, Reader::u64)?.map(MetaIndex::new),
         profile: take_profile(from)?,
@@ -133,6 +130,20 @@ pub(crate) fn take_registration(from: &mut Reader<'_>) -> Result<Registration, D
         damage: take_list(from, TP_BYTES, |from| {
             Ok((take_tp(from)?, take_choice(from, &DAMAGES)?))
         })?,
+    })
+}
+
+/// Writes an endpoint with its listeners.
+pub(crate) fn put_addresses(out: &mut Writer, endpoint: &BrokerEndpoint) {
+    put_endpoint(out, endpoint);
+    put_listeners(out, &endpoint.listeners);
+}
+
+pub(crate) fn take_addresses(from: &mut Reader<'_>) -> Result<BrokerEndpoint, DecodeError> {
+    let endpoint = take_endpoint(from)?;
+    Ok(BrokerEndpoint {
+        listeners: take_listeners(from)?,
+        ..endpoint
     })
 }
 
@@ -252,6 +263,10 @@ pub(super) fn put_records(out: &mut Writer, image: &Image) -> u64 {
     for broker in image.registrations() {
         let Some(profile) = &broker.profile else {
             debug_assert!(broker.is_active(), "only a broker of a cluster is fenced");
+            debug_assert!(
+                broker.endpoint.listeners.is_empty(),
+                "only the profile record keeps listeners"
+            );
             continue;
         };
         out.record(PROFILE, |out| {
