@@ -63,12 +63,12 @@ def test_a_lost_disk_needs_an_accepted_loss_and_the_status_names_each_step(tmp_p
         second.kill()
         wait_for_problem(first, "no controller answers")
         third.start()
-        wait_for_problem(first, "start broker 2")
-        assert "did not move" in refused(first, "t")
+        wait_for_problem(third, "start broker 2")
+        assert "did not move" in refused(third, "t")
         early = json.loads(third.cluster("elect", "--unclean", "t/0", "-o", "json").stdout)
 
         cluster.replace_disk(second)
-        wait_for_problem(first, "no replica is known to be complete")
+        wait_for_problem(second, "no replica is known to be complete")
         assert "RMQ-2021" in refused(second, "--unclean", "t/0", "--accept-loss", early["hash"])
         accepted = refused(second, "--unclean", "t/0").split("--accept-loss ")[1].split()[0]
         assert cluster.partitions("t", second)[0]["leader_id"] == -1

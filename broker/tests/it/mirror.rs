@@ -130,7 +130,8 @@ fn writers_are_refused_until_the_release_even_if_all_configs_are_replaced() {
         }
         .into(),
     );
-    assert_eq!(rig.image.topic(SOURCE).unwrap().configs.len(), 1);
+    let keys = rig.image.topic(SOURCE).unwrap().configs.keys();
+    assert!(keys.eq(["rapidmq.mirror", broker::metadata::FACTOR_MARK]));
     assert_eq!(rig.append("t", batch(1, 1)), Err(AppendError::Mirrored));
     for _ in 0..2 {
         change(&mut rig, MirrorChange::Release(vec![SOURCE]));

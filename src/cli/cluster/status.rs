@@ -1,0 +1,113 @@
+//! `rapidmq cluster status`.
+//!
+//! Owns: the layout of the status on one screen.
+//! Never: judges the cluster; the broker names the problems.
+//! Invariants: the length of the output does not depend on the number of partitions.
+//! Source: docs/cluster-status.md#status.
+
+use clap::Args;
+use serde_json::Value;
+
+use crate::cli::http::Asked;
+use crate::cli::output::{self, Format, Listing, plain};
+use crate::failure::Failure;
+
+/// Partitions below strength that the table shows.
+const SHOWN_MAX: usize = 5;
+
+#[derive(Debug, Args)]
+pub(crate) struct Status {
+    #[command(flatten)]
+    asked: Asked,
+}
+
+pub(super) fn run(args: &Status) -> Result<(), Failure> {
+    let status = args.asked.open()?.get("v1/cluster/status")?;
+    match args.asked.output {
+        Format::Table => show(&status),
+        Format::Name => output::listing(&nodes(&status), Format::Name),
+        format @ (Format::Json | Format::Yaml) => output::document(&status, format),
+    }
+}
+
+/// The elements of a list in an answer.
+pub(super) fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// A table with these fields of each item.
+pub(super) fn fields(items: &[Value], columns: &'static [&'static str]) -> Listing {
+    let cell = |value: &Value| match value {
+        Value::Array(list) if list.is_empty() => Value::Null,
+        other => other.clone(),
+    };
+    let rows = items
+        .iter()
+        .map(|item| columns.iter().map(|name| cell(&item[name])).collect());
+    Listing {
+        columns,
+        rows: rows.collect(),
+    }
+}
+
+fn show(status: &Value) -> Result<(), Failure> {
+    output::line(&format!(
+        "cluster {}, as broker {} sees it",
+        plain(&status["cluster"]),
+        status["broker"]
+    ))?;
+    output::listing(&nodes(status), Format::Table)?;
+    let counts = &status["partitions"];
+    output::line(&format!(
+        "\n{} partitions: {} offline, {} below minimum, {} damaged, {} under-replicated",
+        counts["total"],
+        counts["offline"],
+        counts["below_minimum"],
+        counts["damaged"],
+        counts["under_replicated"]
+    ))?;
+    let weak = items(&status["below_strength"]);
+    if let Some(worst) = weak.chunks(SHOWN_MAX).next() {
+        let columns = &[
+            "topic",
+            "partition",
+            "state",
+            "leader",
+            "replicas",
+            "in_sync",
+        ];
+        output::listing(&fields(worst, columns), Format::Table)?;
+    }
+    if weak.len() > SHOWN_MAX {
+        output::line(" -o json lists more")?;
+    }
+    let problems = items(&status["problems"]);
+    output::line(if problems.is_empty() {
+        "no problems"
+    } else {
+        ""
+    })?;
+    for problem in problems {
+        output::line(&format!(
+            "problem: {}\n    fix: {}",
+            plain(&problem["what"]),
+            plain(&problem["fix"])
+        ))?;
+    }
+    if counts["not_preferred"] != 0 && !status["controller"].is_null() {
+        output::line(&format!(
+            "note: `rapidmq cluster elect` returns {} partition(s) to their preferred leader",
+            counts["not_preferred"]
+        ))?;
+    }
+    Ok(())
+}
+
+fn nodes(status: &Value) -> Listing {
+    fields(
+        items(&status["nodes"]),
+        &[
+            "id", "host", "port", "state", "role", "leaders", "replicas", "in_sync", "lag",
+        ],
+    )
+}
