@@ -1,7 +1,7 @@
 //! The controller of one Raft term.
 //!
 //! Owns: the sessions of brokers, their leases, fencing, and the admission of new processes.
-//! Never: grants a lease that outlasts the session, or the time in which no successor fences for silence.
+//! Never: grants a lease without recent echoes from the broker and from a majority of the voters.
 //! Invariants: there is one contact for each registration; a proposal about a broker is repeated at most once a second.
 //! Source: docs/design/controller.md#sessions, docs/design/controller.md#registration.
 
