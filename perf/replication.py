@@ -137,9 +137,9 @@ def catch_up(cluster, mebibytes, meanwhile):
 
 
 def settle(cluster):
-    """Waits until the files of a deleted topic are gone, so that their removal does not slow the other side."""
+    """Waits a few seconds for the files of a deleted topic to go, so that their removal does not slow the other side."""
     sizes = []
-    while len(sizes) < 2 or sizes[-1] != sizes[-2]:
+    while len(sizes) < 2 or (sizes[-1] != sizes[-2] and len(sizes) < 8):
         time.sleep(0.5)
         os.sync()
         sizes.append(subprocess.run(["du", "-sm", *(node.data for node in cluster.nodes)], capture_output=True).stdout)
