@@ -45,13 +45,18 @@ def compare(what, sides, at_least=0, at_most=float("inf")):
     print(f"{what}: {figures}; ratio {spread(ratios)} in {len(ratios)} rounds, goal {goal}: {verdict}", flush=True)
 
 
-def load(address, fields, seconds, warmup=0.0):
-    """The report of one run in which every request was acknowledged."""
+def generate(address, fields, seconds, warmup=0.0):
+    """The report of one run. It fails if an acknowledged record is missing."""
     fields = fields | {"duration-ms": round(seconds * 1000), "warmup-ms": round(warmup * 1000)}
     with tempfile.NamedTemporaryFile() as file:
         settings = [f"--set={key} = {json.dumps(value)}" for key, value in fields.items()]
         subprocess.run([f"{binary()}-perf", "load", "-b", address, "-o", file.name, *settings], check=True, stdout=subprocess.DEVNULL)
-        report = json.load(file)
+        return json.load(file)
+
+
+def load(address, fields, seconds, warmup=0.0):
+    """The report of a measured run, in which every request must be acknowledged."""
+    report = generate(address, fields, seconds, warmup)
     assert not report["refused"] and not report["unanswered"], (fields, report["refused"], report["unanswered"])
     return report
 
@@ -104,7 +109,7 @@ def r2(home, plan):
         theirs = prepare(kafka, ONE, MANY)
         # The JVMs compile meanwhile.
         for fields in (MANY, ONE):
-            load(theirs, fields, 10 * plan.seconds)
+            generate(theirs, fields, 10 * plan.seconds)
         with rapidmq(home) as cluster:
             sides = {"RapidMQ": prepare(cluster, ONE, MANY), "Kafka": theirs}
             one, many = (list(in_turns(plan, *((address, fields) for address in sides.values()))) for fields in (ONE, MANY))
@@ -124,7 +129,7 @@ def catch_up(cluster, mebibytes, meanwhile):
     wait_until("the node has left the in-sync replicas", lambda: not any(in_sync()))
     missed, results = 0, []
     while missed < mebibytes:
-        missed += load(address, fields, 0.25)["books"]["held"] * 1024 / MIB
+        missed += generate(address, fields, 0.25)["books"]["held"] * 1024 / MIB
     began = time.monotonic()
     node.spawn()
     wait_until("the node has caught up", lambda: results.append(meanwhile()) or all(in_sync()), CATCH_UP_SECONDS_MAX, 0)
