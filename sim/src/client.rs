@@ -9,6 +9,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::{Buf, Bytes, BytesMut};
+use kafka_wire::create_topics_request::{
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
 use kafka_wire::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use kafka_wire::fetch_response::PartitionData;
 use kafka_wire::init_producer_id_request::InitProducerIdRequest;
@@ -22,12 +25,14 @@ use model::batch::{
 };
 use model::ids::{BatchSequence, ConnectionId, ProducerEpoch, ProducerId};
 
-use crate::world::World;
+use crate::network::{Network, Target};
 
 /// Version of Produce that names topics by name.
 pub(crate) const PRODUCE: ApiVersion = ApiVersion::new(9);
 /// Version of Fetch that names topics by name.
 const FETCH: ApiVersion = ApiVersion::new(12);
+/// Version of CreateTopics.
+pub(crate) const CREATE: ApiVersion = ApiVersion::new(5);
 /// Version of InitProducerId.
 const INIT: ApiVersion = ApiVersion::new(2);
 /// Requests one producer has under way, the ceiling of idempotence.
@@ -36,6 +41,9 @@ const IN_FLIGHT: usize = 5;
 /// Refusals in a row of one producer that no honest run comes near: topics appear within milliseconds, and one
 /// batch out of order takes at most [`IN_FLIGHT`] others with it.
 const RETRIES_MAX: u32 = 2_000;
+
+/// The error that every client retries.
+pub(crate) const NOT_LEADER: i16 = 6;
 
 /// Makes one frame.
 pub fn frame<R: RequestResponsePair>(request: &R, version: ApiVersion, correlation: i32) -> Bytes {
@@ -91,12 +99,23 @@ struct Unacknowledged {
     is_sent: bool,
 }
 
+/// The settings of a producer that writes to one partition of a cluster.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Pinned {
+    pub(crate) partition: i32,
+    pub(crate) acks: i16,
+    pub(crate) timeout_ms: i32,
+}
+
 /// An idempotent producer.
 #[derive(Debug)]
 pub struct Producer {
     name: u32,
     topic: &'static str,
     partitions: i32,
+    pinned: Option<Pinned>,
+    /// How often in a row the oldest batch was refused as out of order.
+    gaps: u32,
     connection: Option<ConnectionId>,
     identity: Option<(i64, i16)>,
     is_asking: bool,
@@ -117,6 +136,8 @@ impl Producer {
             name,
             topic,
             partitions,
+            pinned: None,
+            gaps: 0,
             connection: None,
             identity: None,
             is_asking: false,
@@ -128,6 +149,24 @@ impl Producer {
             retries: 0,
             finding: None,
         }
+    }
+
+    pub(crate) fn pinned(name: u32, topic: &'static str, pinned: Pinned) -> Self {
+        Self {
+            pinned: Some(pinned),
+            ..Self::new(name, topic, 1)
+        }
+    }
+
+    /// Whether the leader lacks a batch that was acknowledged. One such refusal proves nothing, because the batch before may
+    /// have been in flight.
+    pub(crate) fn is_out_of_order(&self) -> bool {
+        self.gaps > 2
+    }
+
+    /// Removes the acknowledgements that have arrived since the last call.
+    pub(crate) fn take_acknowledged(&mut self) -> Acknowledged {
+        std::mem::take(&mut self.acknowledged)
     }
 
     /// The records acknowledged so far.
@@ -153,7 +192,7 @@ impl Producer {
     }
 
     /// Takes the next steps: connects, gets an id, reads responses, sends and resends.
-    pub fn work(&mut self, world: &mut World, writes: Writes) {
+    pub fn work(&mut self, world: &mut dyn Network, writes: Writes) {
         let connection = match self.connection.filter(|id| world.inbox(*id).is_some()) {
             Some(connection) => connection,
             None => self.reconnect(world),
@@ -163,13 +202,22 @@ impl Producer {
             self.ask(world, connection);
             return;
         }
-        if writes == Writes::More && self.queue.len() < IN_FLIGHT {
+        if writes == Writes::More && self.has_room() {
             self.make(world);
         }
         self.send_unsent(world, connection);
     }
 
-    fn reconnect(&mut self, world: &mut World) -> ConnectionId {
+    fn has_room(&self) -> bool {
+        let Some(oldest) = self.queue.front().filter(|_| self.pinned.is_some()) else {
+            return self.queue.len() < IN_FLIGHT;
+        };
+        // A leader takes any sequence from an unknown producer, so the first batch travels alone. It remembers only the last
+        // five batches, so the window starts at the oldest unanswered one.
+        oldest.sequence > 0 && (oldest.correlation..self.next_correlation).len() < IN_FLIGHT
+    }
+
+    fn reconnect(&mut self, world: &mut dyn Network) -> ConnectionId {
         let connection = world.connect();
         self.connection = Some(connection);
         self.is_asking = false;
@@ -179,7 +227,7 @@ impl Producer {
         connection
     }
 
-    fn ask(&mut self, world: &mut World, connection: ConnectionId) {
+    fn ask(&mut self, world: &mut dyn Network, connection: ConnectionId) {
         if !self.is_asking {
             self.is_asking = true;
             let mut request = InitProducerIdRequest::default();
@@ -187,17 +235,20 @@ impl Producer {
             request.transaction_timeout_ms = 60_000;
             request.producer_id = -1;
             request.producer_epoch = -1;
-            world.send(connection, frame(&request, INIT, 0));
+            world.send(connection, Target::Any, frame(&request, INIT, 0));
         }
     }
 
-    fn take_answers(&mut self, world: &mut World, connection: ConnectionId) {
+    fn take_answers(&mut self, world: &mut dyn Network, connection: ConnectionId) {
         while let Some(inbox) = world.inbox(connection) {
             if self.identity.is_none() {
                 let Some((_, answer)) = response::<InitProducerIdRequest>(inbox, INIT) else {
                     return;
                 };
                 self.is_asking = false;
+                if world.excuses(answer.error_code) {
+                    return;
+                }
                 assert_eq!(answer.error_code, 0, "a plain producer gets an id");
                 self.identity = Some((answer.producer_id, answer.producer_epoch));
             } else {
@@ -210,7 +261,13 @@ impl Producer {
                     .and_then(|topic| topic.partition_responses.first());
                 let outcome =
                     partition.map(|partition| (partition.error_code, partition.base_offset));
-                self.handle_answer(correlation, outcome.unwrap_or((-1, -1)));
+                let (code, base) = outcome.unwrap_or((-1, -1));
+                let code = if world.excuses(code) {
+                    NOT_LEADER
+                } else {
+                    code
+                };
+                self.handle_answer(correlation, (code, base));
             }
         }
     }
@@ -228,7 +285,7 @@ impl Producer {
                 let Some(batch) = self.queue.remove(at) else {
                     return;
                 };
-                self.retries = 0;
+                (self.retries, self.gaps) = (0, 0);
                 for (offset, value) in (base..).zip(batch.values) {
                     let place = (batch.partition, offset);
                     if self.acknowledged.insert(place, value).is_some() {
@@ -243,6 +300,7 @@ impl Producer {
                     batch.is_sent = false;
                 }
                 self.retries += 1;
+                self.gaps += u32::from(error == 45 && at == 0);
                 if self.retries > RETRIES_MAX {
                     self.record_finding(format!(
                         "refused with error {error}, however often it is tried"
@@ -253,9 +311,10 @@ impl Producer {
         }
     }
 
-    fn make(&mut self, world: &mut World) {
+    fn make(&mut self, world: &mut dyn Network) {
         let partitions = u64::from(self.partitions.cast_unsigned());
         let partition = i32::try_from(world.prng().below(partitions)).unwrap_or(0);
+        let partition = self.pinned.map_or(partition, |pinned| pinned.partition);
         let records = 1 + world.prng().below(4);
         let mut values = Vec::new();
         for _ in 0..records {
@@ -284,7 +343,7 @@ impl Producer {
         });
     }
 
-    fn send_unsent(&mut self, world: &mut World, connection: ConnectionId) {
+    fn send_unsent(&mut self, world: &mut dyn Network, connection: ConnectionId) {
         // In order: nothing overtakes an earlier batch of its partition that must be sent again.
         let Some(identity) = self.identity else {
             return;
@@ -295,7 +354,12 @@ impl Producer {
             };
             if !batch.is_sent {
                 let request = self.request(batch, identity);
-                world.send(connection, frame(&request, PRODUCE, batch.correlation));
+                let leader = Target::Leader(self.topic, batch.partition);
+                world.send(
+                    connection,
+                    leader,
+                    frame(&request, PRODUCE, batch.correlation),
+                );
             }
             if let Some(batch) = self.queue.get_mut(index) {
                 batch.is_sent = true;
@@ -314,7 +378,11 @@ impl Producer {
             let pushed = builder.push(&NewRecord::value(batch.timestamp, value));
             assert!(pushed.is_ok(), "a small record fits");
         }
-        produce_request(self.topic, batch.partition, builder)
+        let mut request = produce_request(self.topic, batch.partition, builder);
+        if let Some(pinned) = self.pinned {
+            (request.acks, request.timeout_ms) = (pinned.acks, pinned.timeout_ms);
+        }
+        request
     }
 }
 
@@ -331,6 +399,27 @@ pub(crate) fn produce_request(name: &str, index: i32, builder: BatchBuilder) -> 
     request.timeout_ms = 60_000;
     request.topic_data = vec![topic];
     request
+}
+
+/// A request that creates a topic. A factor of -1 asks for the default.
+pub(crate) fn creation(
+    name: &str,
+    (partitions, factor): (i32, i16),
+    configs: &[(&str, &str)],
+) -> Bytes {
+    let mut topic = CreatableTopic::default();
+    topic.name = StrBytes::from(name);
+    topic.num_partitions = partitions;
+    topic.replication_factor = factor;
+    for (name, value) in configs {
+        let mut config = CreatableTopicConfig::default();
+        (config.name, config.value) = (StrBytes::from(*name), Some(StrBytes::from(*value)));
+        topic.configs.push(config);
+    }
+    let mut request = CreateTopicsRequest::default();
+    request.topics = vec![topic];
+    request.timeout_ms = 10_000;
+    frame(&request, CREATE, 1)
 }
 
 /// Whether a producer makes new records.
@@ -367,6 +456,9 @@ pub struct Reader {
     records: Vec<(i64, Vec<u8>)>,
     newest: Newest,
     is_done: bool,
+    is_out_of_range: bool,
+    /// Whether the reader stops after each response until it is resumed.
+    is_paced: bool,
     finding: Option<String>,
 }
 
@@ -392,8 +484,28 @@ impl Reader {
             records: Vec::new(),
             newest: Newest::new(),
             is_done: false,
+            is_out_of_range: false,
+            is_paced: false,
             finding: None,
         }
+    }
+
+    /// Moves a new reader to an offset.
+    pub(crate) fn at(self, next: i64) -> Self {
+        Self { next, ..self }
+    }
+
+    /// Allows one more fetch, which waits for new records.
+    pub(crate) fn resume(&mut self) {
+        (self.is_paced, self.is_done) = (true, false);
+    }
+
+    pub(crate) fn position(&self) -> i64 {
+        self.next
+    }
+
+    pub(crate) fn is_out_of_range(&self) -> bool {
+        self.is_out_of_range
     }
 
     /// Whether the end was reached.
@@ -421,7 +533,7 @@ impl Reader {
     }
 
     /// Takes the next steps.
-    pub fn work(&mut self, world: &mut World) {
+    pub fn work(&mut self, world: &mut dyn Network) {
         let connection = match self.connection.filter(|id| world.inbox(*id).is_some()) {
             Some(connection) => connection,
             None => {
@@ -438,20 +550,22 @@ impl Reader {
                 .responses
                 .first()
                 .and_then(|topic| topic.partitions.first());
+            let code = partition.map_or(answer.error_code, |partition| partition.error_code);
+            let is_retriable = world.excuses(code) || matches!(code, 3 | 5 | 6);
             if let Some(partition) = partition.filter(|partition| partition.error_code == 0) {
                 self.read_batches(partition);
-            } else {
-                let code = partition.map_or(answer.error_code, |partition| partition.error_code);
-                if !matches!(code, 3 | 5 | 6) {
-                    let place = (self.partition, self.next);
-                    self.finding
-                        .get_or_insert(format!("reading at {place:?} gives error {code}"));
-                }
+            } else if !is_retriable {
+                let place = (self.partition, self.next);
+                self.is_out_of_range = code == 1;
+                self.finding
+                    .get_or_insert(format!("reading at {place:?} gives error {code}"));
             }
         }
         if !self.is_asking && !self.is_done {
             self.is_asking = true;
-            world.send(connection, frame(&self.request(), FETCH, 0));
+            let leader = Target::Leader(self.topic, self.partition);
+            let request = self.request(world.leader_epoch(&leader));
+            world.send(connection, leader, frame(&request, FETCH, 0));
         }
     }
 
@@ -489,7 +603,7 @@ impl Reader {
                 }
             }
         }
-        self.is_done = self.next >= partition.high_watermark;
+        self.is_done = self.is_paced || self.next >= partition.high_watermark;
     }
 
     /// Whether a batch is a marker, or of a transaction that such a reader must not see.
@@ -506,10 +620,10 @@ impl Reader {
         info.is_transactional && producer.is_some_and(|id| self.aborting.contains(&id))
     }
 
-    fn request(&self) -> FetchRequest {
+    fn request(&self, leader_epoch: i32) -> FetchRequest {
         let mut partition = FetchPartition::default();
         partition.partition = self.partition;
-        partition.current_leader_epoch = -1;
+        partition.current_leader_epoch = leader_epoch;
         partition.fetch_offset = self.next;
         partition.last_fetched_epoch = -1;
         partition.log_start_offset = -1;
@@ -519,7 +633,7 @@ impl Reader {
         topic.partitions = vec![partition];
         let mut request = FetchRequest::default();
         request.replica_id = -1;
-        request.max_wait_ms = 10;
+        request.max_wait_ms = if self.is_paced { 400 } else { 10 };
         request.min_bytes = 1;
         request.max_bytes = 1 << 20;
         request.session_epoch = -1;

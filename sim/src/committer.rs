@@ -16,7 +16,7 @@ use kafka_wire_core::{ApiVersion, StrBytes};
 use model::ids::ConnectionId;
 
 use crate::client::{frame, response};
-use crate::world::World;
+use crate::network::{Network, Target};
 
 /// Newest version of OffsetCommit that names topics by name and needs no member.
 const COMMIT: ApiVersion = ApiVersion::new(8);
@@ -95,7 +95,7 @@ impl Committer {
     }
 
     /// Takes the answer and commits the next offset of some partition.
-    pub fn commit(&mut self, world: &mut World) {
+    pub fn commit(&mut self, world: &mut dyn Network) {
         let connection = self.take_answer(world);
         if self.asked != Asked::Nothing {
             return;
@@ -107,11 +107,20 @@ impl Committer {
         let offset = known.tried;
         self.asked = Asked::Commit { partition, offset };
         let request = self.commit_request(partition, offset);
-        world.send(connection, frame(&request, COMMIT, 0));
+        world.send(
+            connection,
+            Target::Group(self.group.clone()),
+            frame(&request, COMMIT, 0),
+        );
+    }
+
+    /// Makes [`Self::fetch`] ask again.
+    pub(crate) fn doubt(&mut self) {
+        self.is_done = false;
     }
 
     /// Fetches what is committed and judges it.
-    pub fn fetch(&mut self, world: &mut World) {
+    pub fn fetch(&mut self, world: &mut dyn Network) {
         let connection = self.take_answer(world);
         if self.asked == Asked::Nothing && !self.is_done {
             self.asked = Asked::Fetch;
@@ -121,7 +130,11 @@ impl Committer {
             let mut request = OffsetFetchRequest::default();
             request.group_id = StrBytes::from(self.group.as_str());
             request.topics = Some(vec![topic]);
-            world.send(connection, frame(&request, FETCH, 0));
+            world.send(
+                connection,
+                Target::Group(self.group.clone()),
+                frame(&request, FETCH, 0),
+            );
         }
     }
 
@@ -141,7 +154,7 @@ impl Committer {
     }
 
     /// The connection to ask on next; a broken one leaves its question open for ever.
-    fn take_answer(&mut self, world: &mut World) -> ConnectionId {
+    fn take_answer(&mut self, world: &mut dyn Network) -> ConnectionId {
         let Some(connection) = self.connection.filter(|id| world.inbox(*id).is_some()) else {
             self.asked = Asked::Nothing;
             return *self.connection.insert(world.connect());
@@ -157,7 +170,9 @@ impl Committer {
                     let entry = topic.and_then(|topic| topic.partitions.first());
                     let code = entry.map_or(-1, |entry| entry.error_code);
                     self.asked = Asked::Nothing;
-                    self.handle_answer(partition, offset, code);
+                    if !world.excuses(code) {
+                        self.handle_answer(partition, offset, code);
+                    }
                 }
             }
             Asked::Fetch => {
@@ -172,7 +187,9 @@ impl Committer {
                             error: entry.error_code,
                         })
                         .collect();
-                    self.judge(answer.error_code, &fetched);
+                    if !world.excuses(answer.error_code) {
+                        self.judge(answer.error_code, &fetched);
+                    }
                 }
             }
         }

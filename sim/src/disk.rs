@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use bytes::Bytes;
 use model::ids::ShardId;
 use model::prng::Prng;
 use storage::disk::{Disk, MemoryDisk};
@@ -43,6 +44,22 @@ impl SimDisk {
     /// From now on reports writes as done that a crash takes back: to see that the checks notice.
     pub fn lie(&mut self) {
         self.undo = Some(VecDeque::new());
+    }
+
+    /// Makes the next crash take back only the newest `writes` writes.
+    pub(crate) fn limit_lie(&mut self, writes: usize) {
+        if let Some(undo) = &mut self.undo {
+            undo.drain(..undo.len().saturating_sub(writes));
+        }
+    }
+
+    /// The path and the bytes of a write in flight.
+    pub(crate) fn write_in_flight(&self, shard: ShardId, id: IoId) -> Option<(&str, &[Bytes])> {
+        let core = self.cores.get(&shard)?;
+        let Io::Write { file, pieces, .. } = core.under_way.get(&id)? else {
+            return None;
+        };
+        Some((core.io.open().get(file)?, pieces))
     }
 
     /// Durable writes carried out so far.

@@ -1,4 +1,4 @@
-//! The simulated shell: a whole broker of several cores in one thread, from one seed.
+//! The simulated shell: a whole broker, or a cluster of them, in one thread, from one seed.
 //!
 //! Owns: a virtual clock, a seeded scheduler, a disk that loses and tears unflushed writes, a
 //! network that delivers when the seed says, clients, and the checks on what they saw.
@@ -12,8 +12,12 @@ pub mod committer;
 pub mod control;
 pub mod disk;
 pub mod member;
+pub mod network;
 pub mod oracle;
 pub mod scenario;
+mod schedule;
+mod served;
+pub mod swarm;
 pub mod table;
 pub mod transactor;
 pub mod world;

@@ -16,7 +16,7 @@ use model::ids::ConnectionId;
 use model::time::Instant;
 
 use crate::client::{Writes, frame, response};
-use crate::world::World;
+use crate::network::{Network, Target};
 
 /// Version of both heartbeats.
 const VERSION: ApiVersion = ApiVersion::new(1);
@@ -36,6 +36,15 @@ pub enum Protocol {
     Consumer,
     /// KIP-1071, with one stateful subtopology.
     Streams,
+}
+
+impl Protocol {
+    const fn group(self) -> &'static str {
+        match self {
+            Self::Consumer => "readers",
+            Self::Streams => "application",
+        }
+    }
 }
 
 /// The members of one group.
@@ -112,7 +121,7 @@ impl Team {
     }
 
     /// Every member takes its answer and sends a heartbeat if one is due.
-    pub fn work(&mut self, world: &mut World, writes: Writes) {
+    pub fn work(&mut self, world: &mut dyn Network, writes: Writes) {
         for member in &mut self.members {
             if let Err(answer) = member.work(world, writes) {
                 self.finding
@@ -125,7 +134,17 @@ impl Team {
         }
     }
 
-    fn read(&self) -> Vec<i32> {
+    /// Gives each member a team of its own, so that each can have its own connections.
+    pub(crate) fn split(self) -> impl Iterator<Item = Self> {
+        self.members.into_iter().map(move |member| Self {
+            members: vec![member],
+            partitions: self.partitions,
+            finding: None,
+        })
+    }
+
+    /// The partitions that the members read, sorted.
+    pub(crate) fn read(&self) -> Vec<i32> {
         let mut all: Vec<i32> = self
             .members
             .iter()
@@ -138,7 +157,7 @@ impl Team {
 }
 
 impl Member {
-    fn work(&mut self, world: &mut World, writes: Writes) -> Result<(), Answer> {
+    fn work(&mut self, world: &mut dyn Network, writes: Writes) -> Result<(), Answer> {
         let Some((connection, inbox)) = self.connection.and_then(|id| Some((id, world.inbox(id)?)))
         else {
             self.has_missed |= std::mem::take(&mut self.is_asking);
@@ -147,7 +166,12 @@ impl Member {
         };
         if let Some(answer) = self.answer(inbox) {
             self.is_asking = false;
-            self.obey(answer)?;
+            if world.excuses(answer.0) {
+                // A deposed coordinator refuses a heartbeat whose effect may survive.
+                self.has_missed = true;
+            } else {
+                self.obey(answer)?;
+            }
         }
         let now = world.now().instant;
         if self.is_asking || now < self.next_at {
@@ -161,7 +185,11 @@ impl Member {
             Protocol::Consumer => self.consumer_request(),
             Protocol::Streams => self.streams_request(),
         };
-        world.send(connection, request);
+        world.send(
+            connection,
+            Target::Group(self.protocol.group().to_owned()),
+            request,
+        );
         Ok(())
     }
 
@@ -207,7 +235,7 @@ impl Member {
         let mut owned = TopicPartitions::default();
         (owned.topic_id, owned.partitions) = (self.topic_id, self.reads.clone());
         let mut request = ConsumerGroupHeartbeatRequest::default();
-        request.group_id = StrBytes::from("readers");
+        request.group_id = StrBytes::from(self.protocol.group());
         (request.member_id, request.member_epoch) = (self.id.clone(), self.epoch);
         request.rebalance_timeout_ms = 60_000;
         request.subscribed_topic_names = Some(vec![StrBytes::from(self.topic)]);
@@ -219,7 +247,7 @@ impl Member {
         let mut owned = TaskIds::default();
         owned.partitions.clone_from(&self.reads);
         let mut request = StreamsGroupHeartbeatRequest::default();
-        request.group_id = StrBytes::from("application");
+        request.group_id = StrBytes::from(self.protocol.group());
         (request.member_id, request.member_epoch) = (self.id.clone(), self.epoch);
         request.rebalance_timeout_ms = 60_000;
         request.process_id = Some(self.id.clone());

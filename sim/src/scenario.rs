@@ -9,10 +9,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api::quota::Rate;
+use kafka_wire::CreateTopicsRequest;
 
-use crate::client::{Producer, Reader, Wanted, Writes};
+use crate::client::{CREATE, Producer, Reader, Wanted, Writes, creation, response};
 use crate::committer::Committer;
 use crate::member::{Protocol, Team};
+use crate::network::{Network, Target};
 use crate::oracle;
 use crate::table::Table;
 use crate::transactor::Transactor;
@@ -338,33 +340,19 @@ fn advance(world: &mut World, steps: u32) {
 }
 
 fn create_topic(world: &mut World, name: &str, configs: &[(&str, &str)]) -> i32 {
-    use kafka_wire::create_topics_request::{
-        CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-    };
-    use kafka_wire_core::{ApiVersion, StrBytes};
-    const VERSION: ApiVersion = ApiVersion::new(5);
     const PARTITIONS: i32 = 4;
 
-    let mut topic = CreatableTopic::default();
-    topic.name = StrBytes::from(name);
-    topic.num_partitions = PARTITIONS;
-    topic.replication_factor = 1;
-    for (name, value) in configs {
-        let mut config = CreatableTopicConfig::default();
-        (config.name, config.value) = (StrBytes::from(*name), Some(StrBytes::from(*value)));
-        topic.configs.push(config);
-    }
-    let mut request = CreateTopicsRequest::default();
-    request.topics = vec![topic];
-    request.timeout_ms = 10_000;
     let connection = world.connect();
-    world.send(connection, crate::client::frame(&request, VERSION, 1));
+    world.send(
+        connection,
+        Target::Any,
+        creation(name, (PARTITIONS, 1), configs),
+    );
     let limit = world.now().instant.after(STUCK_AFTER);
     loop {
         advance(world, 20);
         let inbox = world.inbox(connection);
-        let answer =
-            inbox.and_then(|inbox| crate::client::response::<CreateTopicsRequest>(inbox, VERSION));
+        let answer = inbox.and_then(|inbox| response::<CreateTopicsRequest>(inbox, CREATE));
         if let Some((_, answer)) = answer {
             let code = answer.topics.first().map_or(-1, |topic| topic.error_code);
             assert_eq!(code, 0, "the topic is created");

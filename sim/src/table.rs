@@ -14,7 +14,7 @@ use model::ids::ConnectionId;
 use model::time::Instant;
 
 use crate::client::{Newest, PRODUCE, Reader, Writes, frame, produce_request, response};
-use crate::world::World;
+use crate::network::{Network, Target};
 
 /// Keys in use at a time. The window moves on, so that most keys end in compacted segments.
 const WINDOW: u64 = 16;
@@ -56,7 +56,7 @@ impl Table {
     }
 
     /// Takes the answer, and writes again or goes on.
-    pub fn work(&mut self, world: &mut World, writes: Writes) {
+    pub fn work(&mut self, world: &mut dyn Network, writes: Writes) {
         match self.connection.and_then(|id| world.inbox(id)) {
             None => self.connection = Some(world.connect()),
             Some(_) if self.is_idle() => {}
@@ -66,7 +66,10 @@ impl Table {
                 };
                 let topics = answer.responses.iter();
                 let mut partitions = topics.flat_map(|topic| &topic.partition_responses);
-                if partitions.any(|partition| partition.error_code == 0) {
+                let code = partitions
+                    .next()
+                    .map_or(-1, |partition| partition.error_code);
+                if !world.excuses(code) && code == 0 {
                     self.pending = None;
                 }
             }
@@ -75,7 +78,7 @@ impl Table {
             self.pending = Some(self.next_write(world));
         }
         if let Some((connection, request)) = self.connection.zip(self.pending.clone()) {
-            world.send(connection, request);
+            world.send(connection, Target::Leader(self.topic, 0), request);
         }
     }
 
@@ -93,7 +96,7 @@ impl Table {
         Ok(self.written.saturating_sub(reader.records().len() as u64))
     }
 
-    fn next_write(&mut self, world: &mut World) -> Bytes {
+    fn next_write(&mut self, world: &mut dyn Network) -> Bytes {
         let now = world.now();
         self.next_at = now.instant.after(PAUSE);
         self.written += 1;

@@ -20,8 +20,8 @@ use kafka_wire_core::{ApiVersion, StrBytes};
 use model::batch::{BatchBuilder, BatchProducer, NewRecord};
 use model::ids::{BatchSequence, ConnectionId, ProducerEpoch, ProducerId};
 
-use crate::client::{Writes, frame, response};
-use crate::world::World;
+use crate::client::{NOT_LEADER, Writes, frame, response};
+use crate::network::{Network, Target};
 
 /// Versions with which partitions join by writing, and every transaction has an epoch of its own.
 const FIND: ApiVersion = ApiVersion::new(3);
@@ -138,14 +138,19 @@ impl Transactor {
     }
 
     /// Takes the next steps.
-    pub fn work(&mut self, world: &mut World, writes: Writes) {
+    pub fn work(&mut self, world: &mut dyn Network, writes: Writes) {
         let connection = self.reconnect(world);
         if self.is_asking {
             let Some(code) = self.take_answer(world, connection) else {
                 return;
             };
             self.is_asking = false;
-            self.handle_answer(code);
+            match code {
+                _ if world.excuses(code) => self.handle_answer(NOT_LEADER),
+                // The transaction has timed out, and its producer is fenced.
+                47..=49 | 90 | 120 if world.has_clock_jumped() => self.step = Step::Init,
+                _ => self.handle_answer(code),
+            }
         }
         if self.step == Step::Rest && writes == Writes::More {
             self.plan(world);
@@ -154,12 +159,12 @@ impl Transactor {
         if !is_over && !matches!(self.step, Step::Rest | Step::Done) {
             self.is_asking = true;
             let request = self.request(world);
-            world.send(connection, request);
+            world.send(connection, self.target(), request);
         }
     }
 
     /// Fetches the group's offset once everything else is over.
-    pub fn fetch(&mut self, world: &mut World) {
+    pub fn fetch(&mut self, world: &mut dyn Network) {
         if self.is_idle() {
             self.is_asking = false;
             self.connection = None;
@@ -170,7 +175,7 @@ impl Transactor {
 
     /// After a broken connection the producer retries. Sometimes it has died instead, and a new one
     /// starts.
-    fn reconnect(&mut self, world: &mut World) -> ConnectionId {
+    fn reconnect(&mut self, world: &mut dyn Network) -> ConnectionId {
         if let Some(connection) = self.connection.filter(|id| world.inbox(*id).is_some()) {
             return connection;
         }
@@ -182,7 +187,7 @@ impl Transactor {
         *self.connection.insert(world.connect())
     }
 
-    fn plan(&mut self, world: &mut World) {
+    fn plan(&mut self, world: &mut dyn Network) {
         let number = self.history.len();
         let mut plan = Vec::new();
         for partition in 0..self.partitions {
@@ -209,7 +214,21 @@ impl Transactor {
         format!("{}:{number}:{partition}:{at}", self.name).into_bytes()
     }
 
-    fn request(&mut self, world: &World) -> bytes::Bytes {
+    fn target(&self) -> Target {
+        match self.step {
+            Step::Find => Target::Any,
+            Step::Init | Step::End => Target::Transaction(self.name.clone()),
+            Step::Write(at) => {
+                let part = self.history.last().and_then(|last| last.plan.get(at));
+                Target::Leader(self.topic, part.map_or(0, |(partition, _)| *partition))
+            }
+            Step::Offsets | Step::Fetch | Step::Rest | Step::Done => {
+                Target::Group(self.name.clone())
+            }
+        }
+    }
+
+    fn request(&mut self, world: &dyn Network) -> bytes::Bytes {
         let now = world.now().wall.as_millis();
         match self.step {
             Step::Find => frame(&self.find_request(), FIND, 0),
@@ -308,7 +327,7 @@ impl Transactor {
     }
 
     /// The error code of the answer, if there is one.
-    fn take_answer(&mut self, world: &mut World, connection: ConnectionId) -> Option<i16> {
+    fn take_answer(&mut self, world: &mut dyn Network, connection: ConnectionId) -> Option<i16> {
         let inbox = world.inbox(connection)?;
         match self.step {
             Step::Find => {

@@ -6,29 +6,25 @@
 //! Source: docs/design/testing.md#simulation; docs/design/runtime.md#contracts.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::quota::{Quota, QuotaEntity, Rate, Till, Whom};
-use api::{
-    Caller, ChunkSink, Command, CommandSink, ConnectionContext, Origin, Reply, Session,
-    SessionFactory, TransmitStatus,
-};
+use api::quota::{Quota, QuotaEntity, Rate, Whom};
+use api::{Caller, Command, Origin, Reply, SessionFactory};
 use broker::metadata::OFFSETS_TOPIC;
 use broker::{BrokerConfig, CoreMessage, Input, Output, Router, Shard, ShardConfig};
 use bytes::{Bytes, BytesMut};
 use model::ids::{ConnectionId, ShardId};
 use model::meter::table::CoreMeters;
 use model::prng::Prng;
-use model::time::{Instant, Now, Timestamp};
+use model::time::{Instant, Now};
 use storage::{IoId, Store, StoreConfig};
 
 use crate::control::SimControl;
 use crate::disk::SimDisk;
-
-/// Wall clock at the start of every run, ms: an arbitrary moment, always the same.
-const EPOCH_MS: i64 = 1_700_000_000_000;
+use crate::network::{Network, Target};
+use crate::schedule::Schedule;
+use crate::served::{Served, Stimulus};
 
 /// A scheduled event.
 #[derive(Debug)]
@@ -54,17 +50,14 @@ enum Mesh {
 /// One client connection, both ends.
 struct Connection {
     shard: ShardId,
-    session: Box<dyn Session>,
-    received: BytesMut,
+    served: Served,
     inbox: BytesMut,
     is_closed: bool,
 }
 
 /// A broker with its disk, control core and clients' sockets.
 pub struct World {
-    now: Instant,
-    sequence: u64,
-    events: BTreeMap<(Instant, u64), Event>,
+    events: Schedule<Event>,
     last_at: BTreeMap<(u8, u64, u64), Instant>,
     prng: Prng,
     disk: SimDisk,
@@ -76,7 +69,6 @@ pub struct World {
     next_connection: u64,
     factory: SessionFactory,
     config: Arc<BrokerConfig>,
-    trace: u64,
     starts: u64,
     /// Compactions before the last start.
     compacted: u64,
@@ -103,9 +95,7 @@ impl World {
             ..BrokerConfig::default()
         };
         let mut world = Self {
-            now: Instant::from_nanos(1),
-            sequence: 0,
-            events: BTreeMap::new(),
+            events: Schedule::new(),
             last_at: BTreeMap::new(),
             prng: Prng::new(seed),
             disk: SimDisk::default(),
@@ -117,7 +107,6 @@ impl World {
             next_connection: 1,
             factory: kafka::session_factory(kafka::KafkaConfig::default()),
             config: Arc::new(config),
-            trace: 0,
             starts: 0,
             compacted: 0,
         };
@@ -126,25 +115,10 @@ impl World {
         world
     }
 
-    /// Both clocks at this moment of the run.
-    #[must_use]
-    pub fn now(&self) -> Now {
-        let ms = i64::try_from(self.now.as_nanos() / 1_000_000).unwrap_or(i64::MAX);
-        Now {
-            instant: self.now,
-            wall: Timestamp::from_millis(EPOCH_MS + ms),
-        }
-    }
-
     /// A hash over everything that happened, in order.
     #[must_use]
     pub fn trace(&self) -> u64 {
-        self.trace
-    }
-
-    /// The run's source of chance, for workloads.
-    pub fn prng(&mut self) -> &mut Prng {
-        &mut self.prng
+        self.events.trace()
     }
 
     /// Logs that were compacted, over all starts.
@@ -173,7 +147,7 @@ impl World {
     /// # Errors
     /// The broker cannot start from the disk.
     pub fn crash(&mut self) -> Result<(), String> {
-        self.note(0xdead);
+        self.events.note(0xdead);
         self.compacted = self.compactions();
         self.cores.iter_mut().for_each(|core| *core = None);
         self.connections.clear();
@@ -249,84 +223,14 @@ impl World {
         Ok(Shard::new(config, store, self.control.image(), now))
     }
 
-    fn till_of(&self, shard: ShardId) -> Option<Rc<dyn Till>> {
-        let core = self.cores.get(usize::from(shard.get()))?;
-        core.as_ref().map(Shard::till)
-    }
-
-    /// Opens a connection to a core of the seed's choice.
-    pub fn connect(&mut self) -> ConnectionId {
-        let id = ConnectionId::new(self.next_connection);
-        self.next_connection += 1;
-        let shard =
-            ShardId::new(u16::try_from(self.prng.below(u64::from(self.shards()))).unwrap_or(0));
-        let peer = std::net::SocketAddr::from(([127, 0, 0, 1], 40_000));
-        let local = std::net::SocketAddr::from(([127, 0, 0, 1], 9092));
-        let context = ConnectionContext {
-            connection: id,
-            shard,
-            shards: self.shards(),
-            peer,
-            local,
-            meters: Arc::default(),
-            user: None,
-            authorizer: None,
-            till: self.till_of(shard),
-        };
-        let session = (self.factory)(context, self.now());
-        let connection = Connection {
-            shard,
-            session,
-            received: BytesMut::new(),
-            inbox: BytesMut::new(),
-            is_closed: false,
-        };
-        self.connections.insert(id, connection);
-        id
-    }
-
-    /// Sends bytes from a client; they arrive later, perhaps in pieces.
-    pub fn send(&mut self, id: ConnectionId, mut bytes: Bytes) {
-        while !bytes.is_empty() {
-            let whole = bytes.len() as u64;
-            let piece = if self.prng.chance(1, 8) {
-                1 + self.prng.below(whole)
-            } else {
-                whole
-            };
-            let piece = bytes.split_to(
-                usize::try_from(piece)
-                    .unwrap_or(usize::MAX)
-                    .min(bytes.len()),
-            );
-            self.schedule_in_order((1, id.get(), 0), 2_000, Event::ToBroker(id, piece));
-        }
-    }
-
-    /// The bytes that a client received and has not taken yet; `None` if the connection is gone.
-    pub fn inbox(&mut self, id: ConnectionId) -> Option<&mut BytesMut> {
-        self.connections
-            .get_mut(&id)
-            .filter(|connection| !connection.is_closed)
-            .map(|c| &mut c.inbox)
-    }
-
     /// Lets the next thing happen; false if nothing is left to happen before `until`.
     ///
     /// # Panics
     /// If a core reports a fatal condition: this disk never fails a write.
     pub fn step(&mut self, until: Instant) -> bool {
-        let Some(entry) = self
-            .events
-            .first_entry()
-            .filter(|entry| entry.key().0 <= until)
-        else {
-            self.now = self.now.max(until);
+        let Some(event) = self.events.pop(until) else {
             return false;
         };
-        let ((at, sequence), event) = entry.remove_entry();
-        self.now = self.now.max(at);
-        self.note(sequence ^ at.as_nanos());
         self.happen(event);
         true
     }
@@ -365,8 +269,8 @@ impl World {
                 self.drain(shard);
             }
             Event::Timer(shard) => self.fire(shard),
-            Event::SessionTimer(id) => self.fire_session(id),
-            Event::ToBroker(id, bytes) => self.receive(id, &bytes),
+            Event::SessionTimer(id) => self.run_session(id, Stimulus::Timeout),
+            Event::ToBroker(id, bytes) => self.run_session(id, Stimulus::Bytes(bytes)),
             Event::ToClient(id, bytes) => {
                 if let Some(connection) = self.connections.get_mut(&id) {
                     connection.inbox.extend_from_slice(&bytes);
@@ -412,7 +316,7 @@ impl World {
 
     fn fire(&mut self, shard: ShardId) {
         let due = self.timers.remove(&shard);
-        if due.is_some_and(|due| due <= self.now) {
+        if due.is_some_and(|due| due <= self.events.instant()) {
             self.feed(shard, Input::Timeout);
         }
     }
@@ -477,14 +381,14 @@ impl World {
             return;
         };
         // Time must move, or work that is always due would be the only thing to happen.
-        let due = due.max(self.now.after(Duration::from_micros(1)));
+        let due = due.max(self.events.instant().after(Duration::from_micros(1)));
         if self
             .timers
             .get(&shard)
-            .is_none_or(|armed| *armed > due || *armed < self.now)
+            .is_none_or(|armed| *armed > due || *armed < self.events.instant())
         {
             self.timers.insert(shard, due);
-            self.schedule(nanos(due.since(self.now)), Event::Timer(shard));
+            self.schedule(nanos(due.since(self.events.instant())), Event::Timer(shard));
         }
     }
 
@@ -494,29 +398,24 @@ impl World {
     }
 
     fn schedule(&mut self, delay_nanos: u64, event: Event) {
-        self.sequence += 1;
-        let at = self.now.after(Duration::from_nanos(delay_nanos));
-        self.events.insert((at, self.sequence), event);
+        let at = self
+            .events
+            .instant()
+            .after(Duration::from_nanos(delay_nanos));
+        self.events.push(at, event);
     }
 
     /// As `schedule`, with a delay of the seed's choice, but never before what was scheduled with this key.
     fn schedule_in_order(&mut self, key: (u8, u64, u64), spread_nanos: u64, event: Event) {
         let delay = self.prng.below(spread_nanos);
         let earliest = self.last_at.get(&key).copied().unwrap_or_default();
-        let at = self.now.after(Duration::from_nanos(delay)).max(earliest);
+        let at = self
+            .events
+            .instant()
+            .after(Duration::from_nanos(delay))
+            .max(earliest);
         self.last_at.insert(key, at);
-        self.sequence += 1;
-        self.events.insert((at, self.sequence), event);
-    }
-
-    fn receive(&mut self, id: ConnectionId, bytes: &[u8]) {
-        let Some(connection) = self.connections.get_mut(&id) else {
-            return;
-        };
-        connection.received.extend_from_slice(bytes);
-        self.run_session(id, |session, now, received, sink| {
-            session.handle_bytes(now, received, sink).is_ok()
-        });
+        self.events.push(at, event);
     }
 
     fn deliver(&mut self, origin: Origin, reply: Reply) {
@@ -524,52 +423,28 @@ impl World {
             let ticket = origin.ticket;
             return self.feed(origin.caller.shard, Input::Answered { ticket, reply });
         }
-        self.run_session(origin.caller.connection, |session, now, received, sink| {
-            session
-                .handle_reply(now, origin.ticket, reply, sink)
-                .is_ok()
-                && session.handle_bytes(now, received, sink).is_ok()
-        });
+        self.run_session(
+            origin.caller.connection,
+            Stimulus::Reply(origin.ticket, reply),
+        );
     }
 
-    fn fire_session(&mut self, id: ConnectionId) {
-        self.run_session(id, |session, now, received, sink| {
-            session.poll_timeout().is_none_or(|due| due > now.instant)
-                || (session.handle_timeout(now, sink).is_ok()
-                    // Feed the bytes left unread while the client was throttled.
-                    && session.handle_bytes(now, received, sink).is_ok())
-        });
-    }
-
-    fn run_session(
-        &mut self,
-        id: ConnectionId,
-        run: impl FnOnce(&mut dyn Session, Now, &mut BytesMut, &mut CommandSink) -> bool,
-    ) {
+    fn run_session(&mut self, id: ConnectionId, stimulus: Stimulus) {
         let now = self.now();
-        let Some(mut connection) = self.connections.remove(&id) else {
+        let Some(connection) = self.connections.get_mut(&id) else {
             return;
         };
-        let mut sink = CommandSink::default();
-        let lives = run(
-            connection.session.as_mut(),
-            now,
-            &mut connection.received,
-            &mut sink,
-        );
-        let shard = connection.shard;
-        let sent = transmit(&mut connection);
-        let due = connection.session.poll_timeout();
-        connection.is_closed |= !lives;
-        self.connections.insert(id, connection);
-        if !sent.is_empty() {
-            self.schedule_in_order((5, id.get(), 0), 2_000, Event::ToClient(id, sent));
+        let mut reaction = connection.served.handle(now, stimulus);
+        let (shard, due) = (connection.shard, connection.served.poll_timeout());
+        connection.is_closed |= !reaction.is_open;
+        if !reaction.sent.is_empty() {
+            self.schedule_in_order((5, id.get(), 0), 2_000, Event::ToClient(id, reaction.sent));
         }
         if let Some(due) = due {
-            let delay = nanos(due.since(self.now)) + 1;
+            let delay = nanos(due.since(self.events.instant())) + 1;
             self.schedule(delay, Event::SessionTimer(id));
         }
-        while let Some((ticket, command)) = sink.pop() {
+        while let Some((ticket, command)) = reaction.commands.pop() {
             let origin = Origin {
                 caller: Caller {
                     shard,
@@ -594,25 +469,67 @@ impl World {
             self.mesh((origin.caller.shard, owner), Mesh::Command(origin, command));
         }
     }
+}
 
-    fn note(&mut self, value: u64) {
-        self.trace = (self.trace ^ value)
-            .wrapping_mul(0x0000_0100_0000_01b3)
-            .rotate_left(17);
+impl Network for World {
+    fn now(&self) -> Now {
+        self.events.now()
+    }
+
+    fn prng(&mut self) -> &mut Prng {
+        &mut self.prng
+    }
+
+    /// Opens a connection to a core of the seed's choice.
+    fn connect(&mut self) -> ConnectionId {
+        let id = ConnectionId::new(self.next_connection);
+        self.next_connection += 1;
+        let shard =
+            ShardId::new(u16::try_from(self.prng.below(u64::from(self.shards()))).unwrap_or(0));
+        let Some(Some(core)) = self.cores.get(usize::from(shard.get())) else {
+            return id;
+        };
+        let caller = Caller {
+            shard,
+            connection: id,
+        };
+        let connection = Connection {
+            shard,
+            served: Served::new(&self.factory, caller, core, self.shards(), self.now()),
+            inbox: BytesMut::new(),
+            is_closed: false,
+        };
+        self.connections.insert(id, connection);
+        id
+    }
+
+    /// Sends bytes from a client; they arrive later, perhaps in pieces.
+    fn send(&mut self, id: ConnectionId, _: Target, mut bytes: Bytes) {
+        while !bytes.is_empty() {
+            let whole = bytes.len() as u64;
+            let piece = if self.prng.chance(1, 8) {
+                1 + self.prng.below(whole)
+            } else {
+                whole
+            };
+            let piece = bytes.split_to(
+                usize::try_from(piece)
+                    .unwrap_or(usize::MAX)
+                    .min(bytes.len()),
+            );
+            self.schedule_in_order((1, id.get(), 0), 2_000, Event::ToBroker(id, piece));
+        }
+    }
+
+    fn inbox(&mut self, id: ConnectionId) -> Option<&mut BytesMut> {
+        self.connections
+            .get_mut(&id)
+            .filter(|connection| !connection.is_closed)
+            .map(|c| &mut c.inbox)
     }
 }
 
 /// A delay in the unit of the schedule; more than five hundred years are cut.
 fn nanos(delay: Duration) -> u64 {
     u64::try_from(delay.as_nanos()).unwrap_or(u64::MAX >> 1)
-}
-
-fn transmit(connection: &mut Connection) -> Bytes {
-    let mut chunks = ChunkSink::default();
-    while connection.session.poll_transmit(&mut chunks, 1 << 20) == TransmitStatus::More {}
-    let mut sent = BytesMut::with_capacity(chunks.bytes());
-    chunks
-        .chunks()
-        .for_each(|chunk| sent.extend_from_slice(chunk));
-    sent.freeze()
 }

@@ -33,7 +33,15 @@ const ARROWS: &[(&str, &str, &[&str])] = &[
     (
         "sim",
         "sim",
-        &["broker", "storage", "kafka", "api", "model"],
+        &[
+            "cluster",
+            "raft-host",
+            "broker",
+            "storage",
+            "kafka",
+            "api",
+            "model",
+        ],
     ),
     ("xtask", "xtask", &[]),
     (

@@ -1,0 +1,198 @@
+//! A simulated admin client.
+//!
+//! Owns: a queue of requests about topics, and the newest end offset that it was told.
+//! Never: has two requests under way.
+//! Invariants: it repeats a request until it succeeds. The end offset never falls.
+//! Source: docs/design/testing.md#checked-properties (S5), KIP-207.
+
+use std::collections::VecDeque;
+
+use bytes::{Bytes, BytesMut};
+use kafka_wire::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_wire::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_wire::{
+    CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest,
+    ListOffsetsRequest,
+};
+use kafka_wire_core::{ApiVersion, StrBytes};
+use model::ids::ConnectionId;
+
+use super::truth::{PRICES, SCRATCH, TICKS, TRADES, TRIMMED, VOLATILE};
+use crate::client::{CREATE, creation, frame, response};
+use crate::network::{Network, Target};
+
+const VERSION: ApiVersion = ApiVersion::new(1);
+/// The first version of ListOffsets with OFFSET_NOT_AVAILABLE.
+const LIST: ApiVersion = ApiVersion::new(5);
+const TIMEOUT_MS: i32 = 1_500;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Chore {
+    /// With a replication factor, or -1.
+    Create(&'static str, i16),
+    DeleteScratch,
+    MinIsr(&'static str, u64),
+    Trim(i64),
+    ListEnd,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Operator {
+    pub(super) chores: VecDeque<Chore>,
+    connection: Option<ConnectionId>,
+    is_asking: bool,
+    end: i64,
+}
+
+pub(super) fn partitions_of(topic: &str) -> i32 {
+    if [TICKS, TRADES].contains(&topic) {
+        2
+    } else {
+        1
+    }
+}
+
+impl Operator {
+    pub(super) fn work(&mut self, world: &mut dyn Network) -> Result<(), String> {
+        let Some(chore) = self.chores.front().copied() else {
+            return Ok(());
+        };
+        match self.connection.and_then(|id| world.inbox(id)) {
+            None => (self.connection, self.is_asking) = (Some(world.connect()), false),
+            Some(inbox) => {
+                if let Some((code, end)) = chore.answer(inbox) {
+                    self.is_asking = false;
+                    self.judge(world, chore, (code, end))?;
+                }
+            }
+        }
+        if let Some((connection, chore)) = self
+            .connection
+            .zip(self.chores.front())
+            .filter(|_| !self.is_asking)
+        {
+            self.is_asking = true;
+            let (target, request) = chore.request(world);
+            world.send(connection, target, request);
+        }
+        Ok(())
+    }
+
+    fn judge(
+        &mut self,
+        world: &mut dyn Network,
+        chore: Chore,
+        (code, end): (i16, i64),
+    ) -> Result<(), String> {
+        let is_retriable = world.excuses(code);
+        match (chore, code) {
+            (Chore::ListEnd, 0) if end < self.end => {
+                return Err(format!(
+                    "S5 the latest offset fell: from {} to {end}",
+                    self.end
+                ));
+            }
+            (Chore::ListEnd, 0) => self.end = end,
+            // An earlier attempt has succeeded, or the broker's metadata or watermark is behind.
+            (_, 0)
+            | (Chore::Create(..), 36)
+            | (Chore::DeleteScratch | Chore::MinIsr(..), 3 | 100)
+            | (Chore::Trim(_), 1 | 3) => {}
+            // Too few brokers are active.
+            (Chore::Create(..), 38) => return Ok(()),
+            _ if is_retriable => return Ok(()),
+            _ => return Err(format!("H an operator gets error {code}: {chore:?}")),
+        }
+        self.chores.pop_front();
+        Ok(())
+    }
+}
+
+impl Chore {
+    fn request(self, world: &dyn Network) -> (Target, Bytes) {
+        match self {
+            Self::Create(topic, factor) => {
+                let configs: &[_] = match topic {
+                    PRICES => &[
+                        ("cleanup.policy", "compact"),
+                        ("delete.retention.ms", "0"),
+                        ("segment.ms", "300"),
+                    ],
+                    TRIMMED => &[("retention.ms", "1500"), ("segment.ms", "300")],
+                    VOLATILE => &[("rapidmq.durability", "memory")],
+                    _ => &[],
+                };
+                (
+                    Target::Any,
+                    creation(topic, (partitions_of(topic), factor), configs),
+                )
+            }
+            Self::DeleteScratch => {
+                let mut request = DeleteTopicsRequest::default();
+                (request.topic_names, request.timeout_ms) =
+                    (vec![StrBytes::from(SCRATCH)], TIMEOUT_MS);
+                (Target::Any, frame(&request, VERSION, 0))
+            }
+            Self::MinIsr(topic, count) => {
+                let mut config = AlterableConfig::default();
+                config.name = StrBytes::from("min.insync.replicas");
+                config.value = Some(StrBytes::from(count.to_string()));
+                let mut resource = AlterConfigsResource::default();
+                (resource.resource_type, resource.resource_name) = (2, StrBytes::from(topic));
+                resource.configs = vec![config];
+                let mut request = IncrementalAlterConfigsRequest::default();
+                request.resources = vec![resource];
+                (Target::Any, frame(&request, VERSION, 0))
+            }
+            Self::Trim(offset) => {
+                let mut partition = DeleteRecordsPartition::default();
+                partition.offset = offset;
+                let mut topic = DeleteRecordsTopic::default();
+                (topic.name, topic.partitions) = (StrBytes::from(TRIMMED), vec![partition]);
+                let mut request = DeleteRecordsRequest::default();
+                (request.topics, request.timeout_ms) = (vec![topic], TIMEOUT_MS);
+                (Target::Leader(TRIMMED, 0), frame(&request, VERSION, 0))
+            }
+            Self::ListEnd => {
+                let leader = Target::Leader(TICKS, 0);
+                let mut partition = ListOffsetsPartition::default();
+                (partition.timestamp, partition.current_leader_epoch) =
+                    (-1, world.leader_epoch(&leader));
+                let mut topic = ListOffsetsTopic::default();
+                (topic.name, topic.partitions) = (StrBytes::from(TICKS), vec![partition]);
+                let mut request = ListOffsetsRequest::default();
+                (request.replica_id, request.topics) = (-1, vec![topic]);
+                (leader, frame(&request, LIST, 0))
+            }
+        }
+    }
+
+    /// The error code, and the offset if the request asked for one.
+    fn answer(self, inbox: &mut BytesMut) -> Option<(i16, i64)> {
+        let code = match self {
+            Self::Create(..) => {
+                response::<CreateTopicsRequest>(inbox, CREATE)?.1.topics[0].error_code
+            }
+            Self::DeleteScratch => {
+                response::<DeleteTopicsRequest>(inbox, VERSION)?.1.responses[0].error_code
+            }
+            Self::MinIsr(..) => {
+                response::<IncrementalAlterConfigsRequest>(inbox, VERSION)?
+                    .1
+                    .responses[0]
+                    .error_code
+            }
+            Self::Trim(_) => {
+                response::<DeleteRecordsRequest>(inbox, VERSION)?.1.topics[0].partitions[0]
+                    .error_code
+            }
+            Self::ListEnd => {
+                let (_, answer) = response::<ListOffsetsRequest>(inbox, LIST)?;
+                let partition = &answer.topics[0].partitions[0];
+                return Some((partition.error_code, partition.offset));
+            }
+        };
+        Some((code, -1))
+    }
+}
