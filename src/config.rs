@@ -324,7 +324,7 @@ impl Settings {
                     (number(value)? / 60_000).to_string()
                 }
                 ValueKind::Duration(..) => number(value)?.to_string(),
-                ValueKind::Word(_) if value.is_empty() => return None,
+                ValueKind::Word(_) if value.is_empty() || value == "auto" => return None,
                 _ => value.clone(),
             };
             (*origin != Origin::Default).then(|| (kafka.to_owned(), value))

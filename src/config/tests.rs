@@ -142,6 +142,9 @@ fn only_chosen_values_are_shown_as_static_broker_configs() {
     settings
         .set("topic.num-partitions", "4".to_owned(), Origin::File)
         .expect("set");
+    settings
+        .set("topic.replication-factor", "auto".to_owned(), Origin::File)
+        .expect("set");
     assert_eq!(
         settings.kafka_values(),
         [("num.partitions".to_owned(), "4".to_owned())]
