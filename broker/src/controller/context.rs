@@ -74,6 +74,10 @@ impl Context {
     }
 
     pub(super) fn act(&mut self, action: Action) {
+        debug_assert!(
+            !matches!(action, Action::Send { to, .. } if to == self.own.broker),
+            "a broker has no link to itself"
+        );
         self.actions.push_back(action);
     }
 

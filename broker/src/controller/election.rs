@@ -109,6 +109,10 @@ impl Elections {
                     has_warned: false,
                 },
             };
+            debug_assert!(
+                ballot.ticket_min <= ticket_min,
+                "a ballot accepts the answers to later requests"
+            );
             self.ballots.insert(tp, ballot);
         }
     }
@@ -193,6 +197,12 @@ impl Ballot {
                 .broker(one.broker)
                 .is_some_and(|now| now.is_active() && now.registered_at == one.epoch)
         });
+        debug_assert!(
+            self.logs.iter().enumerate().all(|(at, one)| self.logs[..at]
+                .iter()
+                .all(|other| other.broker != one.broker)),
+            "a replica has one summary"
+        );
         let is_awaited =
             |broker: &BrokerId| candidates(state).contains(broker) || image.is_fit(*broker, tp);
         let is_complete = state
@@ -239,6 +249,10 @@ fn choose(tp: TopicPartition, state: &PartitionState, logs: &[ReplicaLog]) -> Op
     debug_assert!(
         logs.iter().all(|one| one.log.tp == tp),
         "a ballot is about one partition"
+    );
+    debug_assert!(
+        state.leader.is_none(),
+        "a comparison never deposes a leader"
     );
     let (best, kind) = if state.elr.is_empty() {
         (

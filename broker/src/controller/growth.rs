@@ -48,6 +48,12 @@ pub(super) fn plan(image: &Image) -> Vec<(TopicPartition, BrokerId)> {
 }
 
 fn has_source(state: &PartitionState) -> bool {
+    debug_assert!(
+        state
+            .leader
+            .is_none_or(|leader| !state.adding.contains(&leader)),
+        "an incomplete copy is never the source"
+    );
     state
         .leader
         .is_some_and(|leader| !state.holed.contains(&leader))

@@ -94,6 +94,13 @@ impl Inquiries {
             .0
             .extract_if(.., |_, one| one.awaited.is_empty() || now >= one.deadline)
         {
+            debug_assert!(
+                inquiry
+                    .logs
+                    .iter()
+                    .all(|one| !inquiry.awaited.contains(&one.broker)),
+                "a replica that answered is not awaited"
+            );
             inquiry.logs.sort_unstable_by_key(|one| one.broker);
             debug_assert!(
                 inquiry.logs.is_sorted_by(|a, b| a.broker < b.broker),

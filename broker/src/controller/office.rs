@@ -125,6 +125,10 @@ impl Controller {
         for broker in Arc::clone(&context.image).broker_ids() {
             self.review(context, broker);
         }
+        debug_assert!(
+            self.scanned <= Some(context.image.index()),
+            "the scanned image is not ahead"
+        );
         if self.scanned != Some(context.image.index()) {
             self.elections.scan(context);
             let added = growth::plan(&context.image);
@@ -221,6 +225,10 @@ impl Controller {
             .copied()
             .filter(|one| !contact.beat.down.contains(one))
             .collect();
+        debug_assert!(
+            beat.term == context.quorum.term,
+            "an echo of another term is a reading of another clock"
+        );
         if let Some(echo) = beat.echo {
             contact.expires = contact.expires.max(echo.after(SESSION_TIMEOUT));
         }
@@ -272,6 +280,10 @@ impl Controller {
         } else {
             return;
         };
+        debug_assert!(
+            standing == Standing::Active || unfit.is_empty(),
+            "only an active broker has unfit cores"
+        );
         if (standing, unfit) != (state.standing, &state.unfit) {
             self.propose(context, id, set_standing(state, standing, unfit), note);
         }
@@ -295,6 +307,12 @@ impl Controller {
 
     /// Whether a new process may take the place of a registered one.
     fn is_gone(&self, context: &Context, old: &BrokerState) -> bool {
+        debug_assert!(
+            self.contacts
+                .get(&old.id())
+                .is_some_and(|one| one.epoch == old.registered_at),
+            "the silence is that of the registered process"
+        );
         let is_silent = |contact: &Contact| context.now.since(contact.heard) >= PRESENCE;
         old.standing == Standing::Stopped
             || is_own_predecessor(context, old)
@@ -389,6 +407,14 @@ impl Controller {
         {
             return;
         }
+        debug_assert!(
+            self.proposed
+                .iter()
+                .filter(|(broker, ..)| *broker == id)
+                .count()
+                <= 1,
+            "one proposal per broker is remembered"
+        );
         self.proposed.retain(|(broker, ..)| *broker != id);
         self.proposed.push((id, command.clone(), context.now));
         context.act(Action::Log(note));

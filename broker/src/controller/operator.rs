@@ -104,6 +104,10 @@ pub fn plan_unclean(
         return Err(ElectionError::NotNeeded(leader));
     }
     let best = longest(state, logs, &state.replicas).ok_or(ElectionError::NoReplica)?;
+    debug_assert!(
+        logs.iter().all(|one| one.log.tp == tp),
+        "the hash covers the partition through its summaries"
+    );
     let mut hashed = Writer::new();
     hashed.u32(state.partition_epoch);
     logs.iter()

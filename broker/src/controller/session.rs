@@ -277,6 +277,7 @@ impl Session {
         if self.phase != Phase::Serving || self.unanswered < STRANDED_BEATS {
             return;
         }
+        debug_assert!(self.registered.is_some(), "a serving broker is registered");
         let others: Vec<_> = context
             .image
             .broker_ids()
@@ -299,6 +300,12 @@ impl Session {
         else {
             return;
         };
+        debug_assert!(
+            self.ack
+                .as_ref()
+                .is_none_or(|(ack, _)| ack.term == context.quorum.term),
+            "only a stamp of this term is echoed"
+        );
         // An unregistered voter sends heartbeats too: its echo confirms the controller.
         let beat = Heartbeat {
             incarnation: context.own.incarnation,

@@ -361,6 +361,10 @@ impl Image {
                 .is_some_and(|old| old.leader_epoch <= state.leader_epoch),
             "the partition exists, and its leader epoch never falls"
         );
+        debug_assert!(
+            state.is_consistent(),
+            "the image holds only consistent records"
+        );
         if let Some(topic) = self.by_id.get_mut(&tp.topic) {
             Arc::make_mut(topic)
                 .partitions

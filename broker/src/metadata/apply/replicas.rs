@@ -147,6 +147,10 @@ impl Step {
                 if is_gone || (is_lossy && !state.is_unreplicated()) {
                     state.forget(id);
                 }
+                debug_assert!(
+                    !state.isr.contains(&id),
+                    "a new process must earn its place in the in-sync set"
+                );
                 if damage.contains(&(tp, Damage::Holed)) {
                     insert(&mut state.holed, id);
                 } else {
@@ -204,6 +208,14 @@ impl Step {
             broker.registered_at <= broker.standing_since,
             "a standing follows its registration"
         );
+        debug_assert!(
+            self.image.broker(broker.id()).is_some() || self.image.brokers.size() < BROKERS_MAX,
+            "the brokers are bounded"
+        );
+        debug_assert!(
+            broker.profile.is_some(),
+            "the snapshot keeps a standing only with a profile"
+        );
         self.changes.push(Change::Registration(broker.id()));
         self.image.brokers.insert_mut(broker.id(), broker);
     }
@@ -244,6 +256,10 @@ impl Step {
         if election.kind == ElectionKind::Unclean {
             state.elr.clear();
             state.restarted.clear();
+            debug_assert!(
+                state.isr == [leader],
+                "only the chosen log counts after a loss"
+            );
             state.unclean_since = Some(state.leader_epoch);
         }
         self.update(tp, state);
@@ -276,6 +292,10 @@ impl Step {
         state
             .replicas
             .insert(placement::follower_rank(tp, state.replicas.len()), broker);
+        debug_assert!(
+            state.replicas.first() != Some(&broker),
+            "growth keeps the preferred replica"
+        );
         state.adding.push(broker);
         self.update(tp, state);
         Ok(())
