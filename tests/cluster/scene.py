@@ -13,7 +13,11 @@ from workload import Workload
 
 
 def rapidmq(home, hosts):
-    return Cluster(home, (1, 2, 1, 2, 1)[:len(hosts)], ["--insecure", "--set", "group.initial-rebalance-delay=0ms"], hosts)
+    cluster = Cluster(home, (1, 2, 1, 2, 1)[:len(hosts)], ["--insecure", "--set", "group.initial-rebalance-delay=0ms"], hosts)
+    for node in cluster.nodes:
+        # Each host has all ports to itself, so the nodes use the default ones.
+        node.listen = f"{node.host.address}:9092"
+    return cluster
 
 
 @contextlib.contextmanager
