@@ -28,6 +28,8 @@ pub(crate) enum Request {
     Shrink(BrokerId),
     Lossy(BrokerId),
     Resign,
+    /// The leader reports its own log as lossy.
+    Yield,
 }
 
 /// What the leader knows about one follower.
@@ -329,6 +331,19 @@ impl Leader {
         request.is_some_and(|request| self.try_request(request))
     }
 
+    /// Gives the partition to an eligible replica that has copied the log up to a hole. That replica holds all committed
+    /// records, so the hole has none. It could join the ISR only by copying the hole, which would then be committed.
+    pub(crate) fn try_yield(&mut self, broker: BrokerId, hole: Offset) -> bool {
+        let heir = self.follower(broker).filter(|one| one.is_eligible);
+        debug_assert!(
+            heir.is_none_or(|one| !one.is_in_sync),
+            "the ISR and the ELR are disjoint"
+        );
+        heir.is_some_and(|one| one.marks().stored == hole)
+            && hole >= self.high
+            && self.try_request(Request::Yield)
+    }
+
     pub(crate) fn try_resign(&mut self) -> bool {
         self.try_request(Request::Resign)
     }
@@ -357,6 +372,7 @@ impl Leader {
                 PartitionChange::Isr(isr.filter(|(member, _)| *member != broker).collect())
             }
             Request::Lossy(broker) => PartitionChange::Lossy(broker),
+            Request::Yield => PartitionChange::Lossy(self.own),
             Request::Resign => PartitionChange::Resign,
         };
         Some((self.partition_epoch, change))

@@ -262,7 +262,7 @@ impl Shard {
         Some(())
     }
 
-    fn send_request(&mut self, log: LogId, sending: Sending) -> Option<()> {
+    pub(super) fn send_request(&mut self, log: LogId, sending: Sending) -> Option<()> {
         debug_assert!(self.is_registered(), "only a registered process leads");
         let partition = self.directory.get(log)?;
         let (tp, leader) = (partition.tp, &partition.replicated.as_ref()?.leader);
@@ -295,6 +295,10 @@ fn describe(request: Request) -> (Severity, String) {
             format!(
                 "broker {broker} has lost records that it acknowledged, and copies them again; check that its disk honours flushes"
             ),
+        ),
+        Request::Yield => (
+            Severity::Warning,
+            "this leader cannot read some uncommitted records; it leaves the in-sync replicas and drops them".to_owned(),
         ),
         Request::Resign => (
             Severity::Warning,

@@ -15,6 +15,7 @@ use super::Shard;
 use crate::peer::LinkId;
 use crate::peer::channel::{Channel, Class};
 use crate::peer::message::{Feed, Message, StreamId};
+use crate::peer::pace::Sending;
 
 /// Reads in one turn of a stream that catches up. A long turn uses what the store has read ahead.
 const CATCH_UP_TURN_READS: usize = 32;
@@ -205,10 +206,10 @@ impl Shard {
             ReplicaRead::Gap(gap) if !self.has_intact_successor(log)? => {
                 Feed::Gap(gap.epoch, gap.upto)
             }
-            ReplicaRead::Gap(_)
-            | ReplicaRead::Unavailable
-            | ReplicaRead::Ready { .. }
-            | ReplicaRead::Pending => return None,
+            ReplicaRead::Gap(_) => return self.yield_to_eligible(log, broker),
+            ReplicaRead::Unavailable | ReplicaRead::Ready { .. } | ReplicaRead::Pending => {
+                return None;
+            }
         };
         let stream = self.directory.replicated_mut(log)?.stream_of(broker)?;
         let channel = self.peers.channels.get_mut(&stream.link)?;
@@ -221,11 +222,22 @@ impl Shard {
         Some(())
     }
 
-    /// Whether the controller will replace this leader because of its hole. The hole must not spread meanwhile.
+    /// Whether an intact replica will replace this leader because of its hole. The hole must not spread meanwhile.
     fn has_intact_successor(&self, log: LogId) -> Option<bool> {
         let record = self.image.partition(self.directory.get(log)?.tp)?;
-        let is_intact =
-            |member: &BrokerId| Some(*member) != record.leader && !record.holed.contains(member);
-        Some(self.store.summary(log)?.health.is_holed && record.isr.iter().any(is_intact))
+        let mut others = record
+            .isr
+            .iter()
+            .chain(&record.elr)
+            .filter(|one| Some(**one) != record.leader);
+        let is_intact = |one: &BrokerId| self.image.is_active(*one) && !record.holed.contains(one);
+        Some(self.store.summary(log)?.health.is_holed && others.any(is_intact))
+    }
+
+    fn yield_to_eligible(&mut self, log: LogId, broker: BrokerId) -> Option<()> {
+        let replicated = self.directory.replicated_mut(log)?;
+        let hole = replicated.stream_of(broker)?.sent_upto;
+        let is_yielding = self.image.is_active(broker) && replicated.leader.try_yield(broker, hole);
+        is_yielding.then(|| self.send_request(log, Sending::First))?
     }
 }

@@ -137,7 +137,7 @@ impl Trio {
 
     fn fill_beyond_the_cache(&mut self) {
         for _ in 0..40 {
-            self.produce(0, Acks::All, large_batch(WALL_MS, 100_000));
+            self.produce(0, Acks::Leader, large_batch(WALL_MS, 100_000));
             self.run();
         }
     }
@@ -561,6 +561,30 @@ fn hole_is_copied_only_if_no_member_is_intact() {
         );
         assert!(trio.isr().contains(&2), "{:?}", trio.lines);
     }
+}
+
+#[test]
+fn uncommitted_hole_is_dropped_if_an_eligible_replica_is_intact() {
+    let mut trio = Trio::new();
+    trio.write(0, Acks::All, 1);
+    trio.pass(6_000);
+    trio.lose(2);
+    trio.lose(1);
+    trio.pass(3_000);
+    trio.fill_beyond_the_cache();
+    // The hole must lie below the start of the epoch, or a follower could join without it.
+    trio.lose(0);
+    trio.regain(0);
+    trio.nodes[0].disk.is_unreadable = true;
+    trio.set_standing(1, Standing::Active);
+    trio.regain(2);
+    trio.nodes[0].disk.is_unreadable = false;
+    trio.regain(1);
+    trio.pass(2_000);
+    assert_eq!((trio.record().leader, trio.isr().len()), (Some(id(1)), 3));
+    assert!(trio.record().holed.iter().all(|holed| *holed == id(0)));
+    assert_eq!(trio.ends(), [1; 3]);
+    assert_eq!(trio.read(1, 0), Ok(vec![(0, 0)]));
 }
 
 #[test]
