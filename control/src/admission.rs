@@ -90,11 +90,29 @@ impl Admission {
         Ok(())
     }
 
-    /// Tells the links which brokers may open data links.
-    pub(crate) fn handle_image(&mut self, image: &Image) -> Result<(), ControlError> {
-        if self.own.is_none() && image.membership().is_founded() {
-            return Err(self.missing_key());
+    /// Judges a start without the key. A sole member has no copy to ask for, and no peer depends on the old key.
+    pub(crate) fn ensure_key(&mut self, node: &mut Node) -> Result<(), ControlError> {
+        match node.image().membership().members().count() {
+            _ if self.own.is_some() => Ok(()),
+            0 => Ok(()),
+            1 => {
+                let (file, peer) =
+                    invite::prepare(&self.config).map_err(|why| self.key_error(why))?;
+                tracing::warn!(
+                    "{KEY_FILE} was missing; it was made again, so earlier tokens are void"
+                );
+                node.handle(
+                    (self.config.clock)(),
+                    Input::Listening(peer.advertised.clone()),
+                );
+                self.listen(file, peer)
+            }
+            _ => Err(self.missing_key()),
         }
+    }
+
+    /// Tells the links which brokers may open data links.
+    pub(crate) fn handle_image(&mut self, image: &Image) {
         let members = Vec::from_iter(image.registrations().filter_map(|state| {
             let profile = state.profile.as_ref()?;
             Some(Member {
@@ -107,7 +125,6 @@ impl Admission {
             self.links.set_members(members.clone());
             self.members = members;
         }
-        Ok(())
     }
 
     pub(crate) fn take_results(&mut self, node: &mut Node) {

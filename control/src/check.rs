@@ -53,7 +53,9 @@ pub fn check(data_dir: &Path) -> Option<Vec<MetadataFinding>> {
             findings.extend(restored.notes.iter().map(note));
             findings.extend(contents(&restored));
             if is_member(&restored) && !data_dir.join(KEY_FILE).exists() {
-                let what = "the cluster's key is missing; copy it from another broker".to_owned();
+                let what =
+                    "the cluster's key is missing; copy it from another broker, if there is one"
+                        .to_owned();
                 findings.push(MetadataFinding {
                     file: KEY_FILE.to_owned(),
                     ..damage("", what)

@@ -257,7 +257,8 @@ impl Service {
             Output::Close(link) => self.links.close(link.0),
             Output::FirstUser => self.make_first_user()?,
             Output::Started(image) => {
-                self.publish(&image)?;
+                self.admission.ensure_key(&mut self.node)?;
+                self.publish(&image);
                 self.reach(Stage::Started(image));
             }
             Output::Serving => {
@@ -265,7 +266,7 @@ impl Service {
                 self.reach(Stage::Serving);
             }
             Output::StartFailed(error) => return Err(error.into()),
-            Output::Image(image) => self.publish(&image)?,
+            Output::Image(image) => self.publish(&image),
             Output::Cores(message) => self.outbox.push_all(&message),
             Output::Core(shard, message) => self.outbox.push(shard, message),
             Output::Answer { id, result } => {
@@ -301,10 +302,9 @@ impl Service {
     }
 
     /// The links learn of a member before the cores do, because the outbox is flushed last.
-    fn publish(&mut self, image: &Arc<Image>) -> Result<(), ControlError> {
-        self.admission.handle_image(image)?;
+    fn publish(&mut self, image: &Arc<Image>) {
+        self.admission.handle_image(image);
         (self.config.on_image)(image);
-        Ok(())
     }
 
     fn timeout(&self) -> Option<Duration> {

@@ -184,7 +184,7 @@ fn metadata(cause: &ControlError) -> Remedy {
         }
         ControlError::KeyFile { .. } => (
             Kind::Failed,
-            "run chmod 600 on it; if it is damaged or lost, first copy it from another broker of this cluster",
+            "run chmod 600 on it; if it is damaged or lost, first copy it from another broker of this cluster, or remove it if there is no other",
         ),
         ControlError::JoinFile(_) => (
             Kind::Failed,

@@ -209,13 +209,17 @@ def test_an_id_or_a_directory_that_is_alive_elsewhere_is_refused(tmp_path, first
         second.join(first.invite()).stop()
         shutil.copytree(second.data, tmp_path / "copy")
         second.start()
-        assert "alive" in refused(tmp_path / "copy")
+        assert "alive elsewhere" in refused(tmp_path / "copy")
         assert "alive" in refused(tmp_path / "new", "--join", first.invite(), "--broker-id", 2)
         assert contents(tmp_path / "new") == {}
         assert second.cli("produce", "t", "a").returncode == 0
 
 
 def test_a_lost_key_is_copied_from_another_member_but_a_lost_log_is_not_made_again(tmp_path, first):
+    first.invite()
+    first.stop()
+    (first.data / "cluster-key").unlink()
+    first.start()  # A sole member makes a new key.
     with Idle(tmp_path, 2) as second:
         second.join(first.invite()).stop()
         key = second.data / "cluster-key"
@@ -239,7 +243,7 @@ def test_a_secured_cluster_admits_only_brokers_that_protect_its_data(tmp_path):
         assert "uses TLS" in refused(new, "--join", token, "--login")
         for setting in ("acl.allow-if-none=true", "super-users=User:ANONYMOUS"):
             assert "would allow access" in refused(new, "--join", token, *first.flags, "--set", setting)
-        with Broker(new, flags=[*first.flags, "--join", token]) as second:
+        with Broker(new, 1, flags=[*first.flags, "--join", token]) as second:
             second.certificates = first.certificates
             there = Https(second, basic("admin", first.password))
             assert not (new / "admin-password").exists()
@@ -249,5 +253,5 @@ def test_a_secured_cluster_admits_only_brokers_that_protect_its_data(tmp_path):
                 assert events and token not in str(events)
             second.stop()
         assert "peer-allow-open" in refused(new)
-        with Broker(new, flags=["--set", "peer-allow-open=true"]) as second:
+        with Broker(new, 1, flags=["--set", "peer-allow-open=true"]) as second:
             second.stop()

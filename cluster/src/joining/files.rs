@@ -25,7 +25,7 @@ pub struct KeyFile {
     pub key: Secret,
     /// Whether this broker required logins at its last start.
     pub has_logins: bool,
-    /// The peer port of the last start, which is tried first if port 0 is configured.
+    /// The peer port of the last start, which is tried first unless one is configured.
     pub port: u16,
     /// Peer addresses at the time of the join. They serve until the metadata has newer ones.
     pub seeds: Vec<(BrokerId, String)>,

@@ -140,7 +140,7 @@ impl Admission {
 }
 
 /// Binds the port, then makes the authority and stores it. Blocks.
-fn prepare(config: &ControlConfig) -> Result<(KeyFile, PeerPort), String> {
+pub(super) fn prepare(config: &ControlConfig) -> Result<(KeyFile, PeerPort), String> {
     let peer = (config.bind)()?;
     let authority = Authority::generate().map_err(|error| error.to_string())?;
     let file = KeyFile {
