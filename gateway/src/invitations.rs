@@ -38,10 +38,9 @@ pub(crate) async fn create(ask: Ask) -> Result<Answer, Problem> {
 }
 
 fn lifetime(mut body: Map<String, Value>) -> Result<Duration, Problem> {
-    match body
-        .remove("ttl_ms")
-        .map_or(Some(TTL_MS_DEFAULT), |ms| ms.as_u64())
-    {
+    // JSON Schema counts 1000.0 as an integer.
+    let whole = |ms: Value| ms.as_f64()?.to_string().parse::<u64>().ok();
+    match body.remove("ttl_ms").map_or(Some(TTL_MS_DEFAULT), whole) {
         Some(ms) if TTL_MS.contains(&ms) && body.is_empty() => Ok(Duration::from_millis(ms)),
         _ => {
             let (least, most) = TTL_MS.into_inner();
