@@ -545,7 +545,11 @@ fn a_full_device_refuses_changes_until_there_is_room_and_takes_them_then(driver:
     fs::write(dir.path().join(FULL), b"").unwrap();
     let first = world.propose_until_stuck();
     fs::remove_file(dir.path().join(FULL)).unwrap();
-    let (answered, result) = world.answer();
+    // Every proposal that queued behind the blocked write was refused, and a slow machine queues several.
+    let is_refusal = |(id, result): &Answer| *id > first && *result == Err(MetadataError::NoRoom);
+    let (answered, result) = std::iter::repeat_with(|| world.answer())
+        .find(|answer| !is_refusal(answer))
+        .unwrap();
     assert_eq!(answered, first, "what was proposed before is not lost");
     assert!(result.is_ok());
     while !world.open.is_empty() {
