@@ -62,7 +62,7 @@ pub trait Disk {
     /// # Errors
     /// The device failed.
     fn write(&mut self, path: &str, position: u64, bytes: &[u8]) -> Result<(), IoError>;
-    /// Renames, replacing the target.
+    /// Renames, replacing the target. Creates the target's directories.
     ///
     /// # Errors
     /// The device failed.

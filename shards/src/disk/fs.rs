@@ -292,7 +292,8 @@ impl Disk for FsDisk {
         self.forget(to);
         let source = resolve(&self.root, from).map_err(|error| io_error_of(&error))?;
         let target = resolve(&self.root, to).map_err(|error| io_error_of(&error))?;
-        let moved = std::fs::rename(&source, &target)
+        let moved = create_directories(&target)
+            .and_then(|()| std::fs::rename(&source, &target))
             .and_then(|()| sync_parent(&target))
             .and_then(|()| sync_parent(&source));
         moved.map_err(|error| io_error_of(&error))

@@ -1,5 +1,7 @@
 //! Tests of the file helper and of how its outcomes reach the store.
 
+mod cut;
+
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
