@@ -8,15 +8,18 @@
 use std::hint::black_box;
 
 use bytes::Bytes;
+use model::offset::Offset;
+use storage::Origin;
 use storage::format::compacted::decode_extra;
 use storage::format::frame::{CrossMark, Frame, FrameKind};
 use storage::format::index_file::IndexFile;
 use storage::format::journal::{self, JournalHeader};
 use storage::format::manifest::{self, ManifestHeader};
 use storage::format::segment::{GroupHeader, SegmentHeader};
-use storage::format::snapshot::Snapshot;
+use storage::format::snapshot::SnapshotFile;
 use storage::format::superblock::Superblock;
 use storage::format::{FormatError, Uid, layout};
+use storage::log::producers::ProducerTable;
 
 /// The first byte chooses how the rest is presented: as it is, checksummed, framed, in an envelope, or as a name.
 ///
@@ -26,7 +29,7 @@ pub fn run(data: &[u8]) {
     let Some((choice, input)) = data.split_first() else {
         return;
     };
-    match choice % 8 {
+    match choice % 10 {
         0 => everything(input),
         1 => everything(&checksummed(input, 4_096)),
         2 => everything(&checksummed(input, 128)),
@@ -34,7 +37,9 @@ pub fn run(data: &[u8]) {
         4 => framed(FrameKind::Manifest, input),
         5 => everything(&enveloped(*b"RMQINDEX", input)),
         6 => everything(&enveloped(*b"RMQPRODS", input)),
-        _ => names(input),
+        7 => names(input),
+        8 => everything(&enveloped(*b"RMQPRODR", input)),
+        _ => origin(enveloped(*b"RMQPRODT", input)),
     }
 }
 
@@ -51,7 +56,7 @@ fn everything(bytes: &[u8]) {
         ManifestHeader::decode(bytes).is_ok(),
         SegmentHeader::decode(bytes).is_ok(),
         IndexFile::decode(bytes).is_ok(),
-        Snapshot::decode(bytes).is_ok(),
+        SnapshotFile::decode(bytes).is_ok(),
         group_of_segment(bytes, &uid),
         group(FrameKind::Journal, bytes),
         group(FrameKind::Manifest, bytes),
@@ -63,6 +68,21 @@ fn everything(bytes: &[u8]) {
     );
     black_box(SegmentHeader::decode_either(bytes).is_ok());
     black_box(decode_extra(bytes).is_ok());
+}
+
+/// The producers that a leader sends to a follower that starts over.
+fn origin(bytes: Vec<u8>) {
+    everything(&bytes);
+    let start =
+        Offset::new(SnapshotFile::decode(&bytes).map_or(0, |file| file.state.snapshot.upto));
+    if let Some(table) = ProducerTable::from_origin(&Origin {
+        start,
+        producers: bytes.into(),
+    }) {
+        let mut batches = table.iter().flat_map(|(_, state)| state.batches());
+        assert!(batches.all(|batch| batch.last_offset < start));
+        assert!(table.transactions().first_undecided() < Some(start));
+    }
 }
 
 fn group_of_segment(bytes: &[u8], uid: &Uid) -> bool {

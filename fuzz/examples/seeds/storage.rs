@@ -5,14 +5,17 @@ use model::ids::{BrokerId, PartitionId, ShardId, TopicId, TopicPartition};
 use model::offset::{LeaderEpoch, Offset};
 use model::wire::Writer;
 use storage::LogId;
+use storage::format::cut::{CutKind, CutPoint, ReplicaState};
 use storage::format::frame::{CrossMark, Frame, FrameKind};
-use storage::format::index_file::{Entry, IndexFile};
+use storage::format::index_file::{Entry, Envelope, IndexFile};
 use storage::format::journal::{
     AppendEntry, GroupBuilder, GroupPlace, JournalHeader, SegDurableEntry,
 };
 use storage::format::manifest::{ManifestHeader, Record, Replacement};
 use storage::format::segment::{GroupHeader, GroupPayload, SegmentHeader};
-use storage::format::snapshot::{Batch, Producer, Snapshot};
+use storage::format::snapshot::{
+    Batch, Producer, ReplicaPart, Snapshot, SnapshotFile, Transactional, UndoStep,
+};
 use storage::format::superblock::Superblock;
 
 use crate::{Seed, chosen};
@@ -70,7 +73,67 @@ pub(crate) fn formats() -> Vec<Seed> {
     let name = storage::format::layout::segment_path(tp(), Offset::new(5), &[9; 16]);
     let file = name.rsplit('/').next().unwrap_or_default();
     seeds.push(("segment-name".to_owned(), chosen(7, file.as_bytes())));
+    seeds.extend(replicas());
     seeds
+}
+
+fn replicas() -> [Seed; 3] {
+    let (log, upto) = (LogId(3), Offset::new(14));
+    let mut records = Writer::default();
+    records.u16(3);
+    Record::Replica(
+        log,
+        ReplicaState {
+            floor: upto,
+            is_replicated: true,
+            ..ReplicaState::default()
+        },
+    )
+    .encode(&mut records);
+    Record::Cut(
+        log,
+        CutPoint {
+            generation: 1,
+            kind: CutKind::Journal,
+            upto,
+            reach: upto.next(),
+        },
+    )
+    .encode(&mut records);
+    Record::EpochsCut(log, upto).encode(&mut records);
+    let archive = |file: &SnapshotFile| {
+        let mut envelope = Envelope::default();
+        file.encode_into(&mut envelope).expect("a small snapshot");
+        envelope.parts()[1].to_vec()
+    };
+    let open = Transactional {
+        id: 1_000,
+        open_since: Some(10),
+        coordinator_epoch: None,
+    };
+    let mut file = SnapshotFile {
+        state: snapshot().into(),
+        replica: None,
+    };
+    file.state.transactions.producers.push(open);
+    let origin = archive(&file);
+    let step = UndoStep {
+        last: 13,
+        id: 1_000,
+        producer: snapshot().producers.pop(),
+        transactional: Some(open),
+    };
+    file.replica = Some(ReplicaPart {
+        generation: 1,
+        undo_from: 9,
+        steps: vec![step],
+        hidden: vec![(2, 9)],
+    });
+    [
+        ("replica-records".to_owned(), chosen(4, records.as_slice())),
+        ("replica-snapshot".to_owned(), chosen(8, &archive(&file))),
+        ("origin".to_owned(), chosen(9, &origin)),
+    ]
 }
 
 fn superblock() -> Superblock {
