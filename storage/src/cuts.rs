@@ -105,7 +105,10 @@ impl Cuts {
             Request::Truncate(to) => {
                 return (!self.try_start_job(parts, id, to)).then_some(request);
             }
-            Request::StartOver(start, producers) => Plan::of_origin(log, start, producers),
+            Request::StartOver(start, mut producers) => {
+                producers.postpone_expiry(parts.now.wall.as_millis());
+                Plan::of_origin(log, start, producers)
+            }
             Request::Skip(gap) => Plan::of_gap(log, gap),
         };
         self.save(parts, id, plan);

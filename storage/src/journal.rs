@@ -211,13 +211,13 @@ impl Journal {
         }
     }
 
-    /// Stops repeating where a log ended, because it was cut.
-    pub(crate) fn forget_end(&mut self, id: LogId) {
+    /// Notes the new end of a log that was cut.
+    pub(crate) fn note_cut(&mut self, log: &Log) {
         assert!(
-            !self.carried.contains_key(&id),
+            !self.carried.contains_key(&log.id),
             "a cut waits until recovered batches are written again"
         );
-        self.recent.forget_log(id);
+        self.recent.lower_ends(log.id, log.log_end);
     }
 
     /// Retires all files once every segment is sealed. Returns the clean marker when no file is left.

@@ -66,7 +66,7 @@ fn finish(parts: &mut Parts<'_>, id: LogId, first: u64) {
     manifest.push_replica(parts.shared.logs.live_mut(id));
     manifest.join_from(first);
     manifest.then(Then::Cut(id));
-    parts.journal.forget_end(id);
+    parts.journal.note_cut(parts.shared.logs.live(id));
 }
 
 impl Plan {

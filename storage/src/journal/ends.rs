@@ -72,10 +72,11 @@ impl RecentEnds {
         Some(&self.entry)
     }
 
-    /// Leaves the earlier groups of a log out of later entries.
-    pub(crate) fn forget_log(&mut self, id: LogId) {
-        for past in &mut self.groups {
-            past.logs.retain(|(log, _)| *log != id);
+    /// Lowers the ends of a log to a cut. Later entries must still reveal the loss of the batches below it.
+    pub(crate) fn lower_ends(&mut self, id: LogId, to: Offset) {
+        let ends = self.groups.iter_mut().flat_map(|past| &mut past.logs);
+        for (_, end) in ends.filter(|(log, _)| *log == id) {
+            *end = to.min(*end);
         }
     }
 

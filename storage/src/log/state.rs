@@ -90,6 +90,8 @@ pub(crate) struct Replica {
     pub(crate) recorded: ReplicaState,
     pub(crate) is_leader: bool,
     pub(crate) is_cutting: bool,
+    /// Whether recovery may not know yet that the log acknowledges from memory. Until it does, only written batches count.
+    pub(crate) is_announcing: bool,
     /// Offsets below this one are compacted according to durable manifest records.
     pub(crate) cleaned_upto: Offset,
     /// Every replica has compacted the offsets below this one.
@@ -321,6 +323,9 @@ impl Log {
     pub(crate) fn raise_stored(&mut self) -> bool {
         let reached = match self.config.durability {
             Durability::Disk => self.flushed_upto,
+            Durability::Memory if self.replica.as_ref().is_some_and(|one| one.is_announcing) => {
+                self.flushed_upto
+            }
             Durability::Memory => self.log_end,
         };
         let is_higher = reached > self.stored_upto;

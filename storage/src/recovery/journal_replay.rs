@@ -227,12 +227,9 @@ impl Replayer<'_> {
                 // The log was deleted, or the id itself is corrupt.
                 continue;
             };
-            match payload {
-                Some(payload) if is_lost => {
-                    log.apply_entry(&append, payload, &place, self.findings)
-                }
-                None if is_lost => log.lose_entry(&append, &place, self.findings),
-                Some(_) | None => log.is_unverified |= self.is_newest && append.last >= log.end,
+            match is_lost {
+                true => log.salvage_entry((&append, payload), &place, self.findings),
+                false => log.is_unverified |= self.is_newest && append.last >= log.end,
             }
         }
     }

@@ -93,6 +93,8 @@ pub(crate) struct LogReplay {
     pub(crate) is_end_doubtful: bool,
     /// Whether its open segment is truncated or missing.
     pub(crate) is_truncated: bool,
+    /// Whether durable entries of the last start were dropped because they continue another history.
+    pub(crate) is_forked: bool,
     stopped_in: Option<usize>,
 }
 
@@ -129,6 +131,7 @@ impl LogReplay {
             is_end_doubtful: false,
             is_truncated: false,
             stopped_in: None,
+            is_forked: false,
         };
         replay.skip_hole();
         replay
@@ -184,6 +187,25 @@ impl LogReplay {
         self.accept_entry(entry, payload, place, findings);
     }
 
+    /// Applies an entry of a corrupt group. No checksum covers its fields, so a mismatch says nothing about later entries.
+    pub(crate) fn salvage_entry(
+        &mut self,
+        (entry, payload): (&AppendEntry, Option<&[u8]>),
+        place: &EntryPlace<'_>,
+        findings: &mut Findings,
+    ) {
+        // A wrong generation could bring a cut batch back.
+        if entry.generation > 0 && entry.generation == self.cut.generation && !self.is_past_cut {
+            return;
+        }
+        let before = (self.stopped_in, self.is_forked);
+        match payload {
+            Some(payload) => self.apply_entry(entry, payload, place, findings),
+            None => self.lose_entry(entry, place, findings),
+        }
+        (self.stopped_in, self.is_forked) = before;
+    }
+
     /// The part of an entry that no cut has removed.
     fn below_cut(&mut self, entry: &AppendEntry) -> Option<AppendEntry> {
         if entry.generation == self.cut.generation {
@@ -197,12 +219,7 @@ impl LogReplay {
     }
 
     /// Turns an entry with a corrupt payload into a hole, if the entry fits the log.
-    pub(crate) fn lose_entry(
-        &mut self,
-        entry: &AppendEntry,
-        place: &EntryPlace<'_>,
-        findings: &mut Findings,
-    ) {
+    fn lose_entry(&mut self, entry: &AppendEntry, place: &EntryPlace<'_>, findings: &mut Findings) {
         let Some(entry) = self.below_cut(entry) else {
             // A cut removed the whole entry.
             return;
@@ -506,6 +523,7 @@ impl LogReplay {
         self.stopped_in = Some(place.lineage);
         if place.is_newest_lineage {
             self.is_unverified = true;
+            self.is_forked = true;
             let what = format!(
                 "the entry of offset {} does not continue the log at {}: their chain hashes differ",
                 entry.first, self.end

@@ -19,7 +19,7 @@ use crate::format::manifest::Record;
 ///
 /// | Case | Verdict |
 /// | --- | --- |
-/// | Lost groups may have held its newest offsets. | Lossy. It is cut after its last readable batch. |
+/// | Lost or contradictory groups may have held its newest offsets. | Lossy. It is cut after its last readable batch. |
 /// | A new hole reaches its end. | The same. |
 /// | It ends below its floor. | The same. |
 /// | It is memory-durable, and the last stop was not orderly. | Lossy. |
@@ -51,6 +51,7 @@ fn has_lost_end(scan: &LogScan, replay: &LogReplay) -> bool {
     // An older hole at the end is the leader's too, or dates from the time as a sole log.
     let mut new_holes = scan.new_holes.iter().chain(&replay.new_holes);
     replay.lost_end.is_some()
+        || replay.is_forked
         || new_holes.any(|hole| hole.end > end)
         || replay.end < scan.replica.floor
 }

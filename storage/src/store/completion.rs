@@ -277,6 +277,7 @@ impl Store {
             .release_gated(&mut shared.logs, durable_record)
         {
             for id in gated {
+                self.end_announcement(id);
                 self.advance_log(id);
                 if let Some(log) = self.shared.logs.get_mut(&id) {
                     self.shared.schedule.mark_dirty(log);

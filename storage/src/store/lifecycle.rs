@@ -39,8 +39,11 @@ impl Store {
         if let Some(log) = self.shared.logs.get_mut(&id)
             && log.config != config
         {
-            log.config = config;
-            self.shared.manifest.update_replica(log);
+            let was = std::mem::replace(&mut log.config, config).durability;
+            if log.replica.is_some() && was != log.config.durability {
+                self.announce(id);
+            }
+            let log = self.shared.logs.live_mut(id);
             if log.raise_stored() {
                 self.shared.schedule.emit_advanced(log);
             }

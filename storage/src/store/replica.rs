@@ -48,13 +48,37 @@ impl Store {
                 true => log.producers.keep_undo_from(log.log_end),
                 false => log.producers.drop_undo(),
             }
-            let record = self.shared.manifest.push_replica(log);
-            log.hold_writes(record);
+            log.committed_upto = log
+                .committed_upto
+                .max(log.log_start)
+                .max(log.compacted_upto());
+            self.announce(id);
             // The job of a sole log drops tombstones and markers that a new follower may need.
             self.compactor.discard_job(id);
         }
-        if let Some(replica) = &mut log.replica {
+        if let Some(replica) = &mut self.shared.logs.live_mut(id).replica {
             replica.is_leader = role == Role::Leader;
+        }
+    }
+
+    /// Holds the writes and acknowledgements of a log until recovery knows its replicas and its durability. Otherwise a crash
+    /// could lose acknowledged batches without a verdict.
+    pub(super) fn announce(&mut self, id: LogId) {
+        let log = self.shared.logs.live_mut(id);
+        let record = self.shared.manifest.push_replica(log);
+        log.hold_writes(record);
+        self.shared.schedule.gate_log(log);
+        if let Some(replica) = &mut log.replica {
+            replica.is_announcing = true;
+        }
+    }
+
+    /// Lets a log acknowledge from memory again if its announcement is durable.
+    pub(super) fn end_announcement(&mut self, id: LogId) {
+        if let Some(log) = self.shared.logs.get_mut(&id)
+            && let Some(replica) = &mut log.replica
+        {
+            replica.is_announcing &= log.write_gate > self.shared.manifest.durable_record();
         }
     }
 

@@ -66,7 +66,10 @@ fn cuts(seed: u64) -> [Cut; 4] {
 }
 
 /// Every change of a start in turn, and every kind of cut. Returns the number of interrupted starts.
-fn interrupt_everywhere(disk: &MemoryDisk, mut then: impl FnMut(&MemoryDisk, (u64, Cut))) -> usize {
+pub(crate) fn interrupt_everywhere(
+    disk: &MemoryDisk,
+    mut then: impl FnMut(&MemoryDisk, (u64, Cut)),
+) -> usize {
     let mut count = 0;
     for change in 1.. {
         let mut is_over = true;

@@ -15,3 +15,4 @@ mod damage;
 mod interrupted;
 mod kit;
 mod many;
+mod replica;

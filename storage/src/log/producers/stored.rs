@@ -12,7 +12,7 @@ use model::limits::{PRODUCER_BATCHES_MAX, PRODUCERS_PER_PARTITION_MAX};
 use model::offset::Offset;
 
 use super::undo::{Step, Undo};
-use super::{ProducerState, ProducerTable, StoredBatch};
+use super::{PRODUCER_EXPIRATION_MS, ProducerState, ProducerTable, StoredBatch};
 use crate::format::index_file::Envelope;
 use crate::format::snapshot::{
     AbortedTransaction, Batch, Producer, ProducersFile, ReplicaPart, Snapshot, SnapshotFile,
@@ -22,7 +22,27 @@ use crate::ids::LogId;
 use crate::log::transactions::Aborted;
 use crate::log::{ORIGIN_BYTES_MAX, Origin};
 
+/// The time for which a replica keeps a producer that another clock has dated. Clients give up a batch within minutes by default.
+const GRACE_MS: i64 = 3_600_000;
+
 impl ProducerTable {
+    /// Keeps every producer for a while. The clock of a leader or of an earlier start may differ by days, and a replica that
+    /// forgot a producer would append its retry twice.
+    pub(crate) fn postpone_expiry(&mut self, now_ms: i64) {
+        let oldest = now_ms.saturating_sub(PRODUCER_EXPIRATION_MS - GRACE_MS);
+        let steps = self.undo.iter_mut().flat_map(|undo| &mut undo.steps);
+        for state in steps
+            .filter_map(|step| step.before.as_mut())
+            .chain(self.producers.values_mut())
+        {
+            state.last_used_ms = state.last_used_ms.max(oldest);
+            debug_assert!(
+                !state.is_expired(now_ms),
+                "the next batch continues the state"
+            );
+        }
+    }
+
     /// The snapshot of a log that ends at `upto` with the hash `chain`.
     pub(crate) fn to_snapshot(
         &self,

@@ -76,7 +76,7 @@ pub(crate) const REQUEST: FormatRequest = FormatRequest {
     created_ms: EPOCH_MS,
 };
 
-fn partition(number: u32) -> TopicPartition {
+pub(crate) fn partition(number: u32) -> TopicPartition {
     let topic = u8::try_from(number % 2).unwrap() + 7;
     TopicPartition {
         topic: TopicId::from_bytes([topic; 16]),

@@ -51,8 +51,10 @@ pub(crate) struct World {
     pub(crate) store: Store,
     pub(crate) disk: MemoryDisk,
     pub(crate) now: Now,
-    pending: VecDeque<Io>,
-    io: MemoryIo,
+    pub(crate) pending: VecDeque<Io>,
+    pub(crate) io: MemoryIo,
+    /// Whether every stored record is committed at once.
+    pub(crate) commits: bool,
 }
 
 impl World {
@@ -63,6 +65,7 @@ impl World {
             now,
             pending: VecDeque::new(),
             io: MemoryIo::default(),
+            commits: true,
         };
         world.round();
         world
@@ -79,7 +82,7 @@ impl World {
             let StoreEvent::Advanced(id) = event else {
                 continue;
             };
-            if let Some(bounds) = self.store.bounds(id) {
+            if let Some(bounds) = self.store.bounds(id).filter(|_| self.commits) {
                 self.store.commit(id, bounds.stored_upto);
             }
         }
@@ -142,11 +145,17 @@ impl World {
 
     /// Loses power.
     pub(crate) fn lose_power(mut self, prng: &mut Prng) -> MemoryDisk {
-        self.io.lose_power(&mut self.disk, self.pending, prng);
+        self.cut_power(prng);
         self.disk
     }
 
-    fn perform(&mut self, io: Io) {
+    /// Leaves the disk as a power cut does. The store must not be used afterwards.
+    pub(crate) fn cut_power(&mut self, prng: &mut Prng) {
+        self.io
+            .lose_power(&mut self.disk, self.pending.drain(..), prng);
+    }
+
+    pub(crate) fn perform(&mut self, io: Io) {
         let (id, outcome) = self.io.perform(&mut self.disk, io);
         self.store.handle_io(self.now, id, outcome).unwrap();
     }
