@@ -25,6 +25,15 @@ const BYTES_PER_TICK_MIN: usize = 100_000;
 /// How long a follower's echo confirms a leadership, from the time at which the beat was sent.
 const LEASE: Duration = Duration::from_secs(2);
 
+/// An echo of this age shows a working network. Each end holds a beat for up to one tick.
+const ECHO_AGE_MAX: Duration = Duration::from_millis(500);
+
+/// A full lane counts as moving for this many ticks after an acknowledgement.
+const QUIET_TICKS_MAX: usize = 5;
+
+/// A batch that exceeds the window gets one more such tick for this many bytes: 10 MB/s.
+const EXCESS_BYTES_PER_TICK: usize = 1_000_000;
+
 /// Streams of one lane that may wait for the disk. Each reads ahead, and more would push each other out of the cache.
 const READING_MAX: usize = 8;
 
@@ -66,12 +75,26 @@ pub(crate) struct Lane {
     pub(crate) in_flight: usize,
     /// Ticks for which the lane still counts as busy.
     busy_ticks: u8,
+    /// Ticks with bytes in flight since credit last returned.
+    quiet_ticks: usize,
 }
 
 impl Lane {
     pub(crate) fn can_send(&self, window: usize) -> bool {
         debug_assert!(self.reading.len() <= READING_MAX, "reads are bounded");
         !self.ready.is_empty() && self.in_flight < window && self.reading.len() < READING_MAX
+    }
+
+    /// Whether the lane has used up its credit, and still moves.
+    pub(crate) fn is_saturated(&self, window: usize) -> bool {
+        debug_assert!(
+            self.in_flight > 0 || self.quiet_ticks == 0,
+            "an empty lane waits for nothing"
+        );
+        let excess = self.in_flight.saturating_sub(window);
+        // Credit that has returned in this round is spent only at its end.
+        let is_full = self.in_flight >= window || self.can_send(window) && self.is_busy();
+        is_full && self.quiet_ticks <= QUIET_TICKS_MAX + excess / EXCESS_BYTES_PER_TICK
     }
 
     pub(crate) const fn is_busy(&self) -> bool {
@@ -145,11 +168,18 @@ impl Channel {
         self.echoed.is_some_and(|sent| now < sent.after(LEASE))
     }
 
+    /// Whether frames travel in both directions without delay.
+    pub(crate) fn is_prompt(&self, now: Instant) -> bool {
+        self.echoed
+            .is_some_and(|sent| now < sent.after(ECHO_AGE_MAX))
+    }
+
     /// Sends a beat. Returns false if the peer has been silent for too long.
     pub(crate) fn tick(&mut self, now: Instant) -> bool {
         assert!(self.ticks_left > 0, "a silent link is closed");
         for lane in [&mut self.live, &mut self.catch_up] {
             lane.busy_ticks = lane.busy_ticks.saturating_sub(1);
+            lane.quiet_ticks += usize::from(lane.in_flight > 0);
             // A read of a segment that was deleted meanwhile ends without an event.
             for stream in lane.reading.drain(..) {
                 lane.ready.push_front(stream);
@@ -220,6 +250,7 @@ impl Stream {
             let lane = channel.lane(class);
             assert!(lane.in_flight >= bytes, "credit is returned once");
             lane.in_flight -= bytes;
+            lane.quiet_ticks = 0;
         }
     }
 }

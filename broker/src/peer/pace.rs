@@ -38,6 +38,20 @@ const AWAIT_TICKS_MAX: u16 = 5;
 /// An unanswered request is repeated after this long.
 const REPEAT_TICKS: u16 = 5;
 
+/// While the load is the cause, one tick in this many counts as lag.
+const LOAD_SLOWDOWN: u16 = 5;
+
+/// Why all members lag, as far as their links tell.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Cause {
+    #[default]
+    Unknown,
+    /// Every link carries as much as it can. Another leader would do no better.
+    Load,
+    /// The links work, but the followers do not take the records.
+    Followers,
+}
+
 /// Whether a follower should join the ISR, apart from its progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fitness {
@@ -62,7 +76,7 @@ struct Laps {
 }
 
 impl Laps {
-    fn tick(&mut self, follower: &Progress, stored: Offset) {
+    fn tick(&mut self, follower: &Progress, stored: Offset, step: u16) {
         debug_assert!(self.goal <= stored, "a leader's log only grows");
         self.rest_ticks = self.rest_ticks.saturating_sub(1);
         self.stream_ticks = self.stream_ticks.saturating_add(1);
@@ -74,7 +88,7 @@ impl Laps {
             self.previous = Some(std::mem::take(&mut self.lag));
             self.goal = stored;
         } else {
-            self.lag = self.lag.saturating_add(1);
+            self.lag = self.lag.saturating_add(step);
         }
         if follower.is_awaited && self.lag > AWAIT_TICKS_MAX {
             self.rest_ticks = REST_TICKS;
@@ -100,6 +114,9 @@ pub(crate) struct Pace {
     laps: SmallVec<[Laps; 2]>,
     request_ticks: u16,
     has_resigned: bool,
+    /// The caller sets it before each tick.
+    pub(crate) cause: Cause,
+    load_ticks: u16,
 }
 
 /// Whether to send the leader's request.
@@ -150,9 +167,14 @@ impl Pace {
         log: &LogBounds,
         fitness: impl Fn(&Progress) -> Fitness,
     ) -> Sending {
+        self.load_ticks = match self.cause {
+            Cause::Load => (self.load_ticks + 1) % LOAD_SLOWDOWN,
+            Cause::Unknown | Cause::Followers => 0,
+        };
         for follower in leader.followers() {
+            let step = u16::from(self.load_ticks == 0 || !follower.is_in_sync);
             self.laps_mut(follower.broker)
-                .tick(follower, log.stored_upto);
+                .tick(follower, log.stored_upto, step);
         }
         // While the watermark cannot move, a new member delays no producer.
         let is_stuck = !leader.has_min_isr_of(|broker| self.is_worth_waiting(broker));
@@ -197,7 +219,8 @@ impl Pace {
             "the one attempt to resign is not wasted"
         );
         let members = || leader.followers().iter().filter(|one| one.is_in_sync);
-        let is_alone = members().any(|one| self.is_late(one, log))
+        let is_alone = self.cause != Cause::Followers
+            && members().any(|one| self.is_late(one, log))
             && members().all(|one| self.lag(one.broker) >= ACK_TICKS_MAX / 2)
             && (members().count() > 1 || !self.has_enough_replicas(leader));
         let has_resigned = std::mem::replace(&mut self.has_resigned, is_alone);
@@ -234,7 +257,7 @@ impl Pace {
             }
     }
 
-    fn lag(&self, broker: BrokerId) -> u16 {
+    pub(crate) fn lag(&self, broker: BrokerId) -> u16 {
         let laps = self.laps.iter().find(|laps| laps.broker == broker);
         laps.map_or(0, |laps| laps.lag)
     }

@@ -164,10 +164,8 @@ impl Shard {
 
     fn place(&mut self, now: Now, mut candidate: Candidate) -> Result<Placed, AppendError> {
         let log = candidate.log;
-        let partition = self
-            .directory
-            .get_mut(log)
-            .ok_or(PartitionError::NotLeader)?;
+        let partition = self.directory.get_mut(log);
+        let partition = partition.ok_or(PartitionError::NotLeader)?;
         if partition.is_internal {
             return Err(AppendError::InternalTopic);
         }
@@ -186,10 +184,9 @@ impl Shard {
             scrutiny: candidate.scrutiny,
         };
         let Judged { latest, header } = partition.rules.check(examined, now.wall)?;
-        if self.store.is_overfull() {
-            return Err(PartitionError::Busy.into());
-        }
-        if candidate.acks != Acks::None && !partition.waiters.has_room_for_append() {
+        let has_room = || candidate.acks == Acks::None || partition.waiters.has_room_for_append();
+        if self.store.is_overfull() || !has_room() {
+            self.note_refusal(now, &candidate.info);
             return Err(PartitionError::Busy.into());
         }
         if let Some(placed) = find_again(&self.store, now, &candidate, header)? {
@@ -216,16 +213,20 @@ impl Shard {
         }
         let Candidate { batch, info, .. } = candidate;
         debug_assert!(!info.is_control, "clients write no markers");
-        let appended = self.store.append(now, log, batch, &info).map_err(refused)?;
-        let records = u64::from(info.records);
-        partition.traffic.appended_records += records;
+        let appended = match self.store.append(now, log, batch, &info) {
+            Ok(appended) => appended,
+            Err(error) => {
+                self.note_refusal(now, &info);
+                return Err(refused(error));
+            }
+        };
+        partition.traffic.appended_records += u64::from(info.records);
         partition.traffic.appended_bytes += came;
-        self.meters.appended_records.add(records);
+        self.meters.appended_records.add(u64::from(info.records));
         self.meters.appended.add(came);
-        let (base_offset, last_offset) = (appended.base_offset, appended.last_offset);
         Ok(Placed {
-            base_offset,
-            last_offset,
+            base_offset: appended.base_offset,
+            last_offset: appended.last_offset,
             log_append_time,
             header,
             bounds: appended.bounds,

@@ -20,6 +20,7 @@ use storage::LogId;
 use super::append::Placed;
 use super::{Output, Shard};
 use crate::partition::replicated::Producer;
+use crate::peer::leader::Request;
 
 /// How long the refusal of a producer's first batch is remembered: the usual timeout of the requests behind it.
 const REFUSAL_MEMORY: Duration = Duration::from_secs(30);
@@ -225,10 +226,14 @@ impl Shard {
             self.outputs
                 .extend(replicated.for_all.drain(..).map(failed));
         }
+        // The successor may lack every uncommitted batch. Without the controller's lease, none may be elected for long.
+        let is_resigning =
+            replicated.leader.request() == Some(Request::Resign) && now.instant < self.peers.lease;
+        let kept = if is_resigning { high } else { stored };
         let upto = replicated
             .pacing_streams()
             .map(|one| one.sent_upto)
-            .fold(stored, Offset::min);
+            .fold(kept, Offset::min);
         while let Some(one) = replicated
             .for_leader
             .pop_front_if(|one| one.last_offset < upto)

@@ -16,8 +16,8 @@ use crate::peer::channel::Stream;
 use crate::peer::leader::{Progress, Request, Verdict};
 use crate::peer::lineage::Stored;
 use crate::peer::message::{Feed, Marks, Message, StreamId, Subscribe};
-use crate::peer::pace::{Fitness, Sending};
-use crate::peer::{LinkId, Severity};
+use crate::peer::pace::{Cause, Fitness, Sending};
+use crate::peer::{LinkId, PeerCore, Severity};
 
 /// Waiting subscriptions of one shard. This is far above the followers of all partitions that a core can hold.
 const PARKED_MAX: usize = 1 << 20;
@@ -226,7 +226,9 @@ impl Shard {
             "a leader that closed its links blames no follower"
         );
         let (tp, bounds) = (self.directory.get(log)?.tp, self.store.bounds(log)?);
+        let cause = self.cause_of_lag(now, tp, log);
         let replicated = self.directory.replicated_mut(log)?;
+        replicated.pace.cause = cause.unwrap_or_default();
         debug_assert!(replicated.is_watched, "a partition is listed once");
         let fitness = |follower: &Progress| {
             let registered = self
@@ -260,6 +262,39 @@ impl Shard {
             .watched
             .extend(replicated.is_watched.then_some(log));
         Some(())
+    }
+
+    /// The cause that the links of all members agree on, if all of them lag.
+    fn cause_of_lag(&self, now: Now, tp: TopicPartition, log: LogId) -> Option<Cause> {
+        let replicated = self.directory.replicated(log)?;
+        let followers = replicated.leader.followers().iter();
+        let mut members = followers.filter(|one| one.is_in_sync).map(|one| one.broker);
+        if members.clone().any(|one| replicated.pace.lag(one) == 0) {
+            return None;
+        }
+        let channel_of = |broker| {
+            let stream = replicated.streams.iter().find(|one| one.broker == broker)?;
+            debug_assert!(
+                self.peers.channels.contains_key(&stream.link),
+                "a stream ends with its link"
+            );
+            self.peers.channels.get(&stream.link)
+        };
+        let window = self.peers.flow.window_bytes;
+        let is_saturated =
+            |broker| channel_of(broker).is_some_and(|one| one.live.is_saturated(window));
+        if members.clone().all(is_saturated) {
+            return Some(Cause::Load);
+        }
+        let is_at_fault = |broker| match channel_of(broker) {
+            // With nothing in flight, the leader may be unable to read its log.
+            Some(channel) => channel.is_prompt(now.instant) && channel.live.in_flight > 0,
+            None => self.image.core_of(broker, tp).is_some_and(|shard| {
+                self.links_from(PeerCore { broker, shard })
+                    .any(|one| one.is_prompt(now.instant))
+            }),
+        };
+        members.all(is_at_fault).then_some(Cause::Followers)
     }
 
     pub(super) fn send_request(&mut self, log: LogId, sending: Sending) -> Option<()> {

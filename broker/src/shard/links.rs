@@ -256,6 +256,20 @@ impl Shard {
         Ok(())
     }
 
+    /// The links that a core has dialed to this one.
+    pub(super) fn links_from(&self, peer: PeerCore) -> impl Iterator<Item = &Channel> {
+        debug_assert_ne!(
+            peer.broker, self.config.broker.broker,
+            "a link comes from another broker"
+        );
+        let own = self.dial_of(peer);
+        self.peers
+            .channels
+            .iter()
+            .filter(move |(link, one)| one.peer == peer && own != Dial::Open(**link))
+            .map(|(_, channel)| channel)
+    }
+
     fn dial_of(&self, peer: PeerCore) -> Dial {
         self.peers
             .routes

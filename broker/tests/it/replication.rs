@@ -338,6 +338,82 @@ fn leader_that_reaches_no_follower_resigns() {
 }
 
 #[test]
+fn resigning_leader_acknowledges_no_batch_that_it_has_not_sent() {
+    let mut trio = Trio::new();
+    trio.nodes[0].shard.limit_flow(TIGHT);
+    trio.nodes[0].is_cut = true;
+    let [_, unsent] = [(); 2].map(|()| trio.produce(0, Acks::Leader, large_batch(WALL_MS, 30_000)));
+    trio.pass(2_500);
+    assert_eq!(trio.record().leader, Some(id(1)));
+    assert!(matches!(trio.outcome(unsent), Some(Err(_))));
+}
+
+#[test]
+fn backlog_on_saturated_links_changes_neither_leader_nor_isr() {
+    let mut trio = Trio::new();
+    trio.nodes[0].shard.limit_flow(TIGHT);
+    let before = trio.record().clone();
+    let [.., last] = [(); 40].map(|()| trio.produce(0, Acks::All, large_batch(WALL_MS, 20_000)));
+    // Each follower completes one write per tick.
+    for _ in 0..30 {
+        for node in [1, 2] {
+            for (id, outcome) in trio.nodes[node].disk.release() {
+                trio.feed(node, Input::Io { id, outcome });
+            }
+            trio.nodes[node].disk.hold = Hold::Writes;
+        }
+        trio.pass(100);
+    }
+    assert_eq!((trio.outcome(last), trio.record()), (None, &before));
+    trio.release(1);
+    trio.release(2);
+    assert_eq!(trio.outcome(last), Some(Ok(39)));
+}
+
+#[test]
+fn huge_batch_gets_the_time_to_travel() {
+    let mut trio = Trio::with(&[ALL], &[("max.message.bytes", "9000000")]);
+    trio.nodes[0].shard.limit_flow(TIGHT);
+    trio.nodes[0].is_cut = true;
+    let ticket = trio.produce(0, Acks::All, large_batch(WALL_MS, 8_100_000));
+    trio.pass(2_200);
+    trio.nodes[0].is_cut = false;
+    assert_eq!(trio.outcome(ticket), Some(Ok(0)));
+}
+
+#[test]
+fn leader_does_not_resign_to_a_follower_with_a_full_disk() {
+    let mut trio = Trio::new();
+    trio.lose(2);
+    trio.nodes[1].disk.free = 1 << 30;
+    trio.pass(11_000);
+    assert_eq!(trio.write(0, Acks::Leader, 1), Some(Ok(0)));
+    trio.pass(12_000);
+    assert_eq!(trio.record().leader, Some(id(0)));
+    trio.regain(2);
+    assert_eq!(trio.write(0, Acks::All, 1), Some(Ok(1)));
+}
+
+#[test]
+fn batch_does_not_overtake_a_first_one_that_met_a_full_disk() {
+    let mut trio = Trio::new();
+    trio.write(0, Acks::All, 1);
+    let overtaking = AppendError::OutOfOrder {
+        expected: 0,
+        got: 1,
+    };
+    for (free, sequence, error) in [
+        (1 << 30, 0, AppendError::DiskFull),
+        (1 << 40, 1, overtaking),
+    ] {
+        trio.nodes[0].disk.free = free;
+        trio.pass(11_000);
+        assert_eq!(trio.write_sequence(0, sequence), Some(Err(error)));
+    }
+    assert_eq!(trio.write_sequence(0, 0), Some(Ok(1)));
+}
+
+#[test]
 fn followers_keep_the_lease_of_an_idle_partition_without_a_quorum() {
     let mut trio = Trio::new();
     trio.has_quorum = false;
