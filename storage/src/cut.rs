@@ -205,6 +205,10 @@ impl CutJob {
     }
 
     fn rebuild_producers<D: Disk>(&self, disk: &D) -> Result<ProducerTable, IoError> {
+        debug_assert!(
+            self.log_start <= self.floor,
+            "only committed records were deleted"
+        );
         let mut table = ProducerTable::default();
         table.keep_undo_from(self.to);
         for source in self.sources.iter().filter(|source| source.base < self.to) {

@@ -64,6 +64,7 @@ impl Cuts {
             invariant!("only a follower is cut")
         };
         assert!(!replica.is_cutting, "a log has one cut at a time");
+        debug_assert!(!replica.is_leader, "a leader never truncates");
         replica.is_cutting = true;
         self.draining.insert(id, request);
     }
@@ -173,6 +174,10 @@ impl Cuts {
     fn save(&mut self, parts: &mut Parts<'_>, id: LogId, plan: Plan) {
         let write = plan.snapshot(parts.shared.logs.live(id));
         parts.shared.outbox.file(Purpose::CutSnapshot(id), write);
+        debug_assert!(
+            self.saving.len() + self.splitting.len() < WORKING_MAX,
+            "the file work of cuts is bounded"
+        );
         let before = self.saving.insert(id, plan);
         assert!(before.is_none(), "a cut writes one snapshot");
     }

@@ -50,6 +50,10 @@ pub(super) fn cut_buffer(parts: &mut Parts<'_>, id: LogId, to: Offset) {
         log.can_cut_buffer(to),
         "no file describes the dropped batches"
     );
+    debug_assert!(
+        log.flushed_upto == log.log_end,
+        "the batches below a cut are durable before its record"
+    );
     let cut = log.cut.next(CutKind::Journal, (log.log_end, to));
     let bytes = log.cut_buffer(to);
     shared.schedule.release_bytes(log, bytes);
@@ -62,6 +66,10 @@ pub(super) fn cut_buffer(parts: &mut Parts<'_>, id: LogId, to: Offset) {
 
 /// Ends the records of a cut, which began with number `first`.
 fn finish(parts: &mut Parts<'_>, id: LogId, first: u64) {
+    debug_assert!(
+        parts.shared.logs.live(id).is_cutting(),
+        "no batch follows a cut before it is durable (I15)"
+    );
     let manifest = &mut parts.shared.manifest;
     manifest.push_replica(parts.shared.logs.live_mut(id));
     manifest.join_from(first);
@@ -109,6 +117,7 @@ impl Plan {
             rest,
             producers,
         } = result;
+        debug_assert!(upto <= log.log_end, "a truncation adds no offset");
         let mut producers = producers.unwrap_or_else(|| log.producers.clone());
         producers.roll_back(upto);
         producers
@@ -173,7 +182,15 @@ impl Plan {
         let mut paths = self.remove_segments(parts, id);
         let shared = &mut *parts.shared;
         let log = shared.logs.live_mut(id);
+        debug_assert!(
+            cut.generation == log.cut.generation.wrapping_add(1),
+            "no other cut overtook this plan"
+        );
         self.replace_snapshots(log, &mut paths);
+        debug_assert!(
+            self.producers.can_roll_back(cut.upto),
+            "the batches after a cut get undo steps"
+        );
         log.producers = self.producers;
         log.move_empty_buffer(cut.upto, self.chain);
         log.finish_cut(cut);

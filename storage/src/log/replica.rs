@@ -108,6 +108,7 @@ impl Log {
             "no completion can raise the durable end again"
         );
         assert!(self.groups.is_empty(), "no segment write is in flight");
+        debug_assert!(self.unrouted_bytes == 0, "no batch waits for the journal");
         (self.log_end, self.routed_upto, self.written_upto) = (to, to, to);
         (self.chain, self.routed_chain) = (chain, chain);
     }
@@ -117,6 +118,10 @@ impl Log {
         let to = cut.upto;
         assert!(to == self.log_end, "the batches were cut first");
         assert!(self.snapshot.is_none(), "no snapshot of the old end waits");
+        debug_assert!(
+            cut.kind == CutKind::Emptied || self.log_start <= to,
+            "a log never ends below its start"
+        );
         self.cut = cut;
         (self.stored_upto, self.flushed_upto) = (to, to);
         self.committed_upto = self.committed_upto.min(to);

@@ -53,6 +53,10 @@ impl Manifest {
     /// Makes `epoch` the epoch of a follower's next offset. A former leader may have a newer epoch without records.
     pub(crate) fn follow_epoch(&mut self, log: &mut Log, epoch: LeaderEpoch) {
         if log.epochs.newest() > Some(epoch) {
+            debug_assert!(
+                log.last_epoch() <= Some(epoch),
+                "only an epoch without records is dropped"
+            );
             log.epochs.truncate(log.log_end);
             // Until this record is durable, recovery would take the next batch for a stale one.
             log.hold_writes(self.push(Record::EpochsCut(log.id, log.log_end)));

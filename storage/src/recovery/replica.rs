@@ -82,6 +82,10 @@ fn cut_lost_end(scan: &mut LogScan, replay: &mut LogReplay) {
     };
     replay.cut = replay.cut.next(kind, (replay.end, to));
     (replay.end, replay.chain, replay.lost_end) = (to, chain, None);
+    debug_assert!(
+        scan.replica.is_lossy,
+        "recovery never cuts a replica without a verdict"
+    );
     replay.holes.remove(to, Offset::MAX);
     for holes in [&mut scan.new_holes, &mut replay.new_holes] {
         holes.retain(|hole| hole.start < to);

@@ -331,6 +331,7 @@ fn filler_from(from: Offset, info: &BatchInfo) -> Bytes {
     let Ok(delta) = u32::try_from(from.distance(info.last_offset())) else {
         invariant!("a part of a batch has fewer offsets than the batch")
     };
+    debug_assert!(is_filler(info), "no record and no sequence is dropped");
     let mut batch = BatchBuilder::new(-1).reaching(delta).build();
     stamp_offset_epoch(&mut batch, from, info.leader_epoch.unwrap_or_default());
     batch.freeze()
