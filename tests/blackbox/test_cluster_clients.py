@@ -104,9 +104,12 @@ def test_every_broker_serves_every_partition_and_group_through_its_gateway(clust
 
 
 def test_groups_a_transaction_and_a_subscription_outlive_the_broker_that_served_them(cluster):
-    cluster.create("in", len(PARTITIONS))
-    cluster.create("out", len(PARTITIONS))
-    victim = cluster.leader("in")
+    victim = cluster.coordinator("classic-0")
+    ids = sorted((node.id for node in cluster.nodes), key=lambda number: number != victim.id)
+    placed = [{"partition_index": at, "broker_ids": ids[at:] + ids[:at]} for at in PARTITIONS]
+    topics = [{"name": name, "num_partitions": -1, "replication_factor": -1, "assignments": placed} for name in ("in", "out")]
+    assert [one["error_code"] for one in cluster.ask("CreateTopics", topics=topics, timeout_ms=30_000)["topics"]] == [0, 0]
+    cluster.wait_in_sync("out")
     survivor = other_than(cluster, victim)
 
     def at_victim(prefix, is_transaction=False):
