@@ -76,6 +76,7 @@ pub(super) struct Machine {
     dark_until: Instant,
     slow_until: Instant,
     stalled_until: Instant,
+    logs_stalled_until: Instant,
     wall_offset_ms: i64,
 }
 
@@ -413,12 +414,16 @@ impl Fleet {
     }
 
     /// When a disk operation that starts now ends.
-    fn disk_done(&mut self, node: usize) -> Instant {
+    fn disk_done(&mut self, Address { node, thread, .. }: Address) -> Instant {
         let Machine {
             slow_until,
-            stalled_until,
+            mut stalled_until,
+            logs_stalled_until,
             ..
         } = self.machines[node];
+        if thread != CONTROL {
+            stalled_until = stalled_until.max(logs_stalled_until);
+        }
         let spread_us = if slow_until > self.net.now() {
             300_000
         } else {

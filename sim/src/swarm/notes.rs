@@ -59,6 +59,8 @@ listed! {
         LossReport,
         /// A partition record named a holed replica.
         Holed,
+        /// The controller fenced a running process.
+        Fenced,
         /// The controller marked a core as unfit.
         Unfit,
         /// A deposed leader committed records.

@@ -33,6 +33,8 @@ listed! {
         SlowDisk,
         /// No disk operation completes.
         StallDisk,
+        /// No disk operation of a data core completes.
+        StallLogs,
         /// The next write fails.
         WriteError,
         /// The node loses its disk and joins again.
@@ -127,8 +129,9 @@ const MOTIFS: &[&str] = &[
     "+200 Kill Follower 1, Registered+0 PowerCut Leader 900",
     // A request to add a replica outlives that replica's process (KIP-903).
     "+100 Kill Follower 200, Expansion+0 MuteControl Actor 1200, +0 Kill Subject 1",
+    "+100 Kill Follower 200, Expansion+0 MuteControl Actor 300, +0 Stop Subject 500",
     // A replica joins while the new leader's watermark lags (KAFKA-7128).
-    "+100 Kill Follower 300, Registered+0 SlowDisk Actor 900, +0 Elect Follower 0, Elected+0 StallDisk Follower 900",
+    "+400 Kill Follower 100, Fenced+0 StallLogs Actor 1200, +0 CutData Leader 100, +20 Kill Leader 1200",
     // The last replica in sync loses its tail (KIP-966).
     "+100 CutData Leader 600, +0 Kill Follower 900, +300 Kill Followers 900, +100 Lie Leader 100",
     "+200 Lie Any 100, +0 PowerCut All 200",
@@ -147,6 +150,7 @@ const AIMS: &[Rare] = &[
     Rare::Elected,
     Rare::Expansion,
     Rare::Expansion,
+    Rare::Fenced,
     Rare::Shrink,
     Rare::Cut,
     Rare::Vote,

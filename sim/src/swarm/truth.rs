@@ -74,6 +74,9 @@ impl Truth {
             };
             if let Some(state) = state(image).filter(|now| Some(now) != state(&before).as_ref()) {
                 notes.trace(format_args!("meta {index}: broker {id} is {state:?}"));
+                if before.is_active(id) && !image.is_active(id) {
+                    notes.reach(Rare::Fenced, node_of(id));
+                }
                 if !state.2.is_empty() {
                     notes.reach(Rare::Unfit, node_of(id));
                 }

@@ -82,7 +82,7 @@ impl Fleet {
             Output::Write(lane, writes) => {
                 let before = std::mem::replace(&mut process.writes[lane as usize], writes);
                 assert!(before.is_empty(), "a lane has one write in flight");
-                let done = self.disk_done(at.node);
+                let done = self.disk_done(at);
                 self.net.events.push(done, Event::Written(at, lane));
             }
             Output::Dial { peer, .. } => self.dial(at, (node_of(peer), CONTROL)),

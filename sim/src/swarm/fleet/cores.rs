@@ -320,7 +320,7 @@ impl Fleet {
     }
 
     fn submit(&mut self, core: &mut Core, at: Address, io: Io) {
-        let done = self.disk_done(at.node);
+        let done = self.disk_done(at);
         let disk = &mut self.machines[at.node].disk;
         let id = disk.submit(at.shard(), io);
         self.net.events.push(done, Event::Io(at, id));

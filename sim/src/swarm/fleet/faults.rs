@@ -16,6 +16,8 @@ use crate::swarm::net::{CLIENTS, CONTROL, Mail, Plane, broker_of};
 use crate::swarm::plan::{Fault, index, pick};
 use crate::swarm::truth::SCRATCH;
 
+/// Healing cannot shorten a stall, so stalls stay well within the bounds of liveness.
+const STALL_MS_MAX: u64 = 5_000;
 const HOUR_MS: i64 = 3_600_000;
 const DECADE_MS: i64 = 10 * 365 * 24 * HOUR_MS;
 
@@ -24,6 +26,7 @@ impl Fleet {
         let (at, until) = (self.address(node), self.net.after_ms(lasts_ms));
         self.notes
             .trace(format_args!("FAULT {fault:?} {at} for {lasts_ms} ms"));
+        let stall_end = self.net.after_ms(lasts_ms.min(STALL_MS_MAX));
         match fault {
             Fault::Kill => self.end(node, Exit::Killed, lasts_ms),
             Fault::PowerCut => self.end(node, Exit::PowerCut, lasts_ms),
@@ -43,9 +46,8 @@ impl Fleet {
                 self.stall(fault, node, until)
             }
             Fault::SlowDisk => self.machines[node].slow_until = until,
-            Fault::StallDisk => {
-                self.machines[node].stalled_until = self.net.after_ms(lasts_ms.min(5_000))
-            }
+            Fault::StallDisk => self.machines[node].stalled_until = stall_end,
+            Fault::StallLogs => self.machines[node].logs_stalled_until = stall_end,
             Fault::Wipe | Fault::Rot | Fault::Lie | Fault::Rollback => {
                 let victim = self.damaged_nodes().next().unwrap_or(node);
                 self.damage(fault, victim, lasts_ms);
@@ -94,6 +96,7 @@ impl Fleet {
                 machine.dark_until,
                 machine.slow_until,
                 machine.stalled_until,
+                machine.logs_stalled_until,
             ) = Default::default();
             let Some(process) = &mut machine.process else {
                 self.start_in(node, 0);
