@@ -267,11 +267,11 @@ fn choose(tp: TopicPartition, state: &PartitionState, logs: &[ReplicaLog]) -> Op
             .map(|one| one.broker)
             .filter(|broker| state.elr.contains(broker))
             .collect();
-        (longest(state, logs, &eligible)?, ElectionKind::Compared)
+        cross_check(state, logs, longest(state, logs, &eligible)?)?
     };
     debug_assert!(
-        candidates(state).contains(&best.broker),
-        "only a candidate wins"
+        kind == ElectionKind::Longer || candidates(state).contains(&best.broker),
+        "only a candidate wins, or a log that contains a candidate's"
     );
     Some(Election {
         tp,
@@ -280,6 +280,39 @@ fn choose(tp: TopicPartition, state: &PartitionState, logs: &[ReplicaLog]) -> Op
         epoch: best.epoch,
         kind,
     })
+}
+
+/// While a candidate is absent, the best one may be the only one, and its disk may have lost writes without a trace. The
+/// replicas outside the ELR then stand in for the absent one.
+fn cross_check<'a>(
+    state: &PartitionState,
+    logs: &'a [ReplicaLog],
+    best: &'a ReplicaLog,
+) -> Option<(&'a ReplicaLog, ElectionKind)> {
+    debug_assert!(
+        state.elr.contains(&best.broker),
+        "the best log is a candidate's"
+    );
+    let has_answered = |broker: &BrokerId| logs.iter().any(|one| one.broker == *broker);
+    if state.elr.iter().all(has_answered) {
+        return Some((best, ElectionKind::Compared));
+    }
+    if 2 * logs.len() < state.replicas.len() {
+        return None;
+    }
+    let reach = |one: &&ReplicaLog| (best.log.last_epoch.and(one.log.last_epoch), one.log.end);
+    let intact = logs.iter().filter(|one| one.log.damage.is_none());
+    let Some(longer) = intact
+        .filter(|one| reach(one) > reach(&best))
+        .max_by_key(reach)
+    else {
+        return Some((best, ElectionKind::Compared));
+    };
+    debug_assert_ne!(longer.broker, best.broker, "a replica gives one summary");
+    // Only a log of the same epoch is certain to contain the candidate's. Otherwise either may lack committed records.
+    let is_same_epoch =
+        best.log.last_epoch.is_some() && longer.log.last_epoch == best.log.last_epoch;
+    (is_same_epoch || best.log.end == Offset::ZERO).then_some((longer, ElectionKind::Longer))
 }
 
 fn needs_ballot(image: &Image, tp: TopicPartition, state: &PartitionState) -> bool {

@@ -310,6 +310,19 @@ fn an_election_waits_ten_seconds_for_an_absent_candidate() {
 }
 
 #[test]
+fn a_lone_candidate_is_checked_against_the_replicas_outside_the_elr() {
+    for (other, expected) in [
+        (log(0, 9), "1 1 23"),
+        (log(1, 4), "- - 23"),
+        (log(0, 4), "3 3 2"),
+    ] {
+        let mut rig = crash_all(Rig::new(), &[(1, other), (3, log(0, 5))]);
+        rig.wait(8_500);
+        assert_eq!(rig.roles(), expected);
+    }
+}
+
+#[test]
 fn a_log_that_provably_lacks_committed_records_needs_an_operator() {
     let knowing = LogSummary {
         floor: Offset::new(7),

@@ -79,7 +79,7 @@ impl fmt::Display for Note {
             }
             Self::NoCompleteLog(name) => write!(
                 f,
-                "{name} has no leader: no eligible replica that answered holds all committed records; see `rapidmq cluster status`"
+                "{name} has no leader: no eligible replica that answered is known to hold all committed records; see `rapidmq cluster status`"
             ),
             Self::MemoryLost(name, id) => write!(
                 f,

@@ -180,6 +180,8 @@ pub enum ElectionKind {
     Compared,
     /// A loss of records is accepted.
     Unclean,
+    /// Its log contains the whole log of an eligible replica, and more.
+    Longer,
 }
 
 impl PartitionState {

@@ -249,7 +249,9 @@ impl Step {
         let is_allowed = match election.kind {
             ElectionKind::Preferred => self.image.may_take_over(leader, tp),
             ElectionKind::Compared => state.leader.is_none() && state.elr.contains(&leader),
-            ElectionKind::Unclean => state.leader.is_none() && state.replicas.contains(&leader),
+            ElectionKind::Unclean | ElectionKind::Longer => {
+                state.leader.is_none() && state.replicas.contains(&leader)
+            }
         };
         require(is_allowed, "the replica is not eligible")?;
         state.lead(Some(leader));

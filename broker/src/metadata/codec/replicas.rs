@@ -28,10 +28,11 @@ pub(super) const PARTITION: RecordKind = first_version(97);
 
 // The position in each list is the byte on disk.
 const STANDINGS: [Standing; 3] = [Standing::Active, Standing::Fenced, Standing::Stopped];
-const ELECTION_KINDS: [ElectionKind; 3] = [
+const ELECTION_KINDS: [ElectionKind; 4] = [
     ElectionKind::Preferred,
     ElectionKind::Compared,
     ElectionKind::Unclean,
+    ElectionKind::Longer,
 ];
 pub(crate) const DAMAGES: [Damage; 2] = [Damage::Lossy, Damage::Holed];
 
