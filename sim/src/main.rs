@@ -74,8 +74,9 @@ fn main() -> ExitCode {
     let findings = report_findings(&options, &cases, &outcomes);
     let sum = |of: fn(&Outcome) -> u64| outcomes.iter().map(of).fold(0, u64::wrapping_add);
     println!(
-        "{} runs, {findings} findings, {} simulated seconds, {} events, {} records, hash {:016x}",
+        "{} runs, {findings} findings, {} beyond the promise, {} simulated seconds, {} events, {} records, hash {:016x}",
         outcomes.len(),
+        sum(|one| one.is_beyond_promise.into()),
         sum(|one| one.elapsed.as_secs()),
         sum(|one| one.events),
         sum(|one| one.records),

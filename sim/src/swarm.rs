@@ -31,6 +31,8 @@ pub use plan::{Fault, Plan, Step, Whom};
 pub struct Outcome {
     /// The first violation.
     pub finding: Option<String>,
+    /// Whether the run ended early, because its faults exceeded the promise.
+    pub is_beyond_promise: bool,
     /// The rare states that the run reached.
     pub reached: BTreeSet<Rare>,
     /// The trace, if one was asked for.
@@ -77,7 +79,8 @@ pub fn simulate(seed: u64, plan: &Plan, detail: Detail) -> Outcome {
     });
     let fleet = run.fleet;
     Outcome {
-        finding,
+        finding: finding.filter(|_| !fleet.notes.is_beyond_promise),
+        is_beyond_promise: fleet.notes.is_beyond_promise,
         reached: fleet.notes.reached,
         lines: fleet.notes.lines,
         hash: fleet.net.events.trace(),

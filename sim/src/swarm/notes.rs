@@ -133,6 +133,8 @@ pub(super) struct Notes {
     pub(super) detail: Detail,
     pub(super) lines: Vec<String>,
     pub(super) finding: Option<String>,
+    /// The faults have exceeded what the cluster promises to survive, so the run ends.
+    pub(super) is_beyond_promise: bool,
     pub(super) reached: BTreeSet<Rare>,
     /// The rare states of the current step.
     pub(super) moments: Vec<Moment>,

@@ -135,7 +135,8 @@ const MOTIFS: &[&str] = &[
     // The last replica in sync loses its tail (KIP-966).
     "+100 CutData Leader 600, +0 Kill Follower 900, +300 Kill Followers 900, +100 Lie Leader 100",
     "+200 Lie Any 100, +0 PowerCut All 200",
-    "+100 Kill Follower 1500, +200 MinIsr Any 0, +100 Stop Follower 900, +200 MinIsr Any 0",
+    // The minimum changes while the ELR has members.
+    "+100 MinIsr Any 0, +100 Kill Follower 1500, +200 MinIsr Any 0, +100 Stop Follower 900, +200 MinIsr Any 0",
     "+200 CutData Leader 200, +20 Kill Leader 200, Cut+0 PowerCut Actor 100",
     "+200 CutData Leader 200, +20 Elect Follower 0, Cut+0 StallDisk Actor 200, +0 Elect Actor 0",
     "+100 CutData Follower 2500, Shrink+0 MuteControl Actor 500, +0 Kill Actor 300",

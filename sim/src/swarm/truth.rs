@@ -112,6 +112,7 @@ impl Truth {
                     describe(record)
                 ));
                 count_change(partition, record, notes);
+                notes.is_beyond_promise |= partition.is_loss_undetectable(image, record, notes.now);
                 partition.adopt(image, record, notes);
             }
         }
@@ -254,7 +255,9 @@ fn judge_change(
                 "S9 a replica joined the ISR without a current request",
                 || {
                     partition.proposed.contains(&(*added, epoch))
-                        || (new.leader == Some(*added) && old.elr.contains(added))
+                        || (new.leader == Some(*added)
+                            && (old.elr.contains(added)
+                                || (old.leader.is_none() && !old.restarted.is_empty())))
                 },
             )
         })

@@ -7,12 +7,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use broker::Shard;
 use broker::metadata::{BrokerEpoch, Image, PartitionState};
 use broker::peer::{ReplicaView, Role};
 use model::ids::{BrokerId, TopicPartition};
 use model::offset::{LeaderEpoch, Offset};
+use model::time::Instant;
 
 use super::history::History;
 use super::{TRIMMED, VOLATILE, describe, require};
@@ -21,6 +23,9 @@ use crate::swarm::notes::{Notes, Rare};
 
 /// No run writes this many records. A log that ends beyond it has jumped.
 const OFFSET_MAX: u64 = 1 << 20;
+
+/// The ten seconds that an election waits for an absent member, on the fastest clock.
+const ABSENCE: Duration = Duration::from_millis(9_900);
 
 /// Why a replica may lack committed records: its disk was damaged, or its memory is gone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,6 +80,7 @@ pub(in crate::swarm) struct Partition {
     committed_in: LeaderEpoch,
     /// The highest log start of any leader.
     pub(in crate::swarm) start: u64,
+    changed_at: Instant,
     leaders: BTreeMap<LeaderEpoch, Address>,
 }
 
@@ -110,6 +116,7 @@ impl Partition {
             committed: Vec::new(),
             committed_in: LeaderEpoch::ZERO,
             start: 0,
+            changed_at: Instant::ZERO,
             leaders: BTreeMap::new(),
         }
     }
@@ -144,6 +151,34 @@ impl Partition {
                     .all(|node| self.replicas[node].excuse.is_some()))
     }
 
+    /// Whether an election has waited in vain for every complete replica, while a damaged member looked complete. The
+    /// damaged disk was then no minority among the replicas that had the records.
+    pub(super) fn is_loss_undetectable(
+        &mut self,
+        image: &Image,
+        new: &PartitionState,
+        now: Instant,
+    ) -> bool {
+        let has_waited = self.record.leader.is_none()
+            && new.leader.is_some()
+            && now.since(self.changed_at) >= ABSENCE;
+        let mut present = new
+            .replicas
+            .iter()
+            .filter(|one| image.is_fit(**one, self.tp))
+            .map(|one| node_of(*one))
+            .collect::<Vec<_>>()
+            .into_iter();
+        has_waited
+            && !self.is_volatile()
+            && new.unclean_since == self.record.unclean_since
+            && self
+                .members()
+                .any(|node| self.replicas[node].excuse.is_some())
+            && 2 * present.len() >= new.replicas.len()
+            && present.all(|node| self.agreed(node) < self.committed())
+    }
+
     pub(super) fn adopt(&mut self, image: &Image, record: &PartitionState, notes: &mut Notes) {
         if record.unclean_since != self.record.unclean_since {
             // The new leader's log is the truth from now on.
@@ -153,6 +188,7 @@ impl Partition {
                 .for_each(|replica| replica.agreed = 0);
         }
         self.record = record.clone();
+        self.changed_at = notes.now;
         self.proposed.clear();
         for member in &record.isr {
             let epoch = image.broker(*member).map(|state| state.registered_at);
