@@ -230,7 +230,7 @@ impl Shard {
             .iter()
             .chain(&record.elr)
             .filter(|one| Some(**one) != record.leader);
-        let is_intact = |one: &BrokerId| self.image.is_active(*one) && !record.holed.contains(one);
+        let is_intact = |one: &BrokerId| !record.holed.contains(one);
         Some(self.store.summary(log)?.health.is_holed && others.any(is_intact))
     }
 

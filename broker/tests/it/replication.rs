@@ -652,7 +652,7 @@ fn uncommitted_hole_is_dropped_if_an_eligible_replica_is_intact() {
     trio.lose(0);
     trio.regain(0);
     trio.nodes[0].disk.is_unreadable = true;
-    trio.set_standing(1, Standing::Active);
+    // The intact replica is still away when the other one reaches the hole.
     trio.regain(2);
     trio.nodes[0].disk.is_unreadable = false;
     trio.regain(1);
