@@ -125,6 +125,7 @@ pub struct Plan(pub Vec<Step>);
 const MOTIFS: &[&str] = &[
     // Two quick failovers, each with an uncommitted tail (KIP-279).
     "+200 CutData Leader 300, +20 Kill Leader 400, Elected+0 CutData Actor 500, +60 Kill Actor 400",
+    "+300 CutData All 500, +30 Elect Follower 0, +60 Elect Follower 0, +60 Elect Follower 0",
     // A follower restarts just before its leader dies (KIP-101).
     "+200 Kill Follower 1, Registered+0 PowerCut Leader 900",
     // A request to add a replica outlives that replica's process (KIP-903).
