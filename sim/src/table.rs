@@ -32,6 +32,8 @@ pub struct Table {
     pending: Option<Bytes>,
     next_at: Instant,
     written: u64,
+    /// Whether a tombstone deletes the oldest live key. A replica that misses it then keeps that key for ever.
+    is_queue: bool,
     newest: Newest,
 }
 
@@ -45,7 +47,15 @@ impl Table {
             pending: None,
             next_at: Instant::from_nanos(0),
             written: 0,
+            is_queue: false,
             newest: Newest::new(),
+        }
+    }
+
+    pub(crate) fn queue(topic: &'static str) -> Self {
+        Self {
+            is_queue: true,
+            ..Self::new(topic)
         }
     }
 
@@ -105,6 +115,11 @@ impl Table {
             .prng()
             .chance(2, 3)
             .then(|| self.written.to_be_bytes().to_vec());
+        let mut live = self.newest.iter().filter(|(_, value)| value.is_some());
+        let oldest = (self.is_queue && value.is_none())
+            .then(|| live.next())
+            .flatten();
+        let key = oldest.map_or(key.to_vec(), |(key, _)| key.clone());
         let mut builder = BatchBuilder::new(now.wall.as_millis());
         let pushed = builder.push(&NewRecord {
             timestamp_ms: now.wall.as_millis(),
@@ -113,7 +128,7 @@ impl Table {
             headers: &[],
         });
         assert!(pushed.is_ok(), "a small record fits");
-        self.newest.insert(key.to_vec(), value);
+        self.newest.insert(key, value);
         frame(&produce_request(self.topic, 0, builder), PRODUCE, 0)
     }
 }

@@ -126,7 +126,7 @@ impl Run {
                         TRADES,
                         partitions_of(TRADES),
                     )),
-                    PRICES => Role::Table(Table::new(PRICES)),
+                    PRICES => Role::Table(Table::queue(PRICES)),
                     _ => Role::writer(topic, partition, -1),
                 });
                 roles.extend((topic != SCRATCH).then(|| Role::consumer(topic, partition)));
