@@ -246,6 +246,10 @@ impl Agent {
 
     fn beat(&mut self) {
         let context = &mut self.context;
+        debug_assert!(
+            context.now >= self.beat_at,
+            "the cores' silence is counted in whole intervals"
+        );
         self.beat_at = context.now.after(HEARTBEAT_INTERVAL);
         self.session.beat(context);
         self.inquiries.answer_due(context);

@@ -120,6 +120,11 @@ impl Elections {
     /// Counts the ballots that have waited long enough, and asks for the missing summaries.
     pub(super) fn beat(&mut self, context: &mut Context) {
         self.count(context, self.ballots.keys().copied().collect());
+        debug_assert_eq!(
+            context.quorum.leader,
+            Some(context.own.broker),
+            "only the controller holds ballots"
+        );
         let mut missing: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
         for (tp, ballot) in self
             .ballots
@@ -203,6 +208,14 @@ impl Ballot {
                 .all(|other| other.broker != one.broker)),
             "a replica has one summary"
         );
+        debug_assert!(
+            self.opened <= context.now,
+            "the wait for an absent candidate has begun"
+        );
+        debug_assert!(
+            self.repeat_at <= self.opened.after(RETRY_INTERVAL),
+            "a repetition asks again before its wait ends"
+        );
         let is_awaited =
             |broker: &BrokerId| candidates(state).contains(broker) || image.is_fit(*broker, tp);
         let is_complete = state
@@ -253,6 +266,10 @@ fn choose(tp: TopicPartition, state: &PartitionState, logs: &[ReplicaLog]) -> Op
     debug_assert!(
         state.leader.is_none(),
         "a comparison never deposes a leader"
+    );
+    debug_assert!(
+        !logs.is_empty(),
+        "the lack of a complete log is reported only after a comparison"
     );
     let (best, kind) = if state.elr.is_empty() {
         (

@@ -40,6 +40,10 @@ pub(super) fn plan(image: &Image) -> Vec<(TopicPartition, BrokerId)> {
         internal.len() <= crate::metadata::REQUESTS_MAX,
         "the replicas fit one command"
     );
+    debug_assert!(
+        internal.is_empty() || adding + internal.len() <= ADDING_MAX,
+        "the copies under way are bounded"
+    );
     if internal.is_empty() {
         of_kind(false)
     } else {

@@ -106,6 +106,13 @@ impl Inquiries {
                 inquiry.logs.is_sorted_by(|a, b| a.broker < b.broker),
                 "a replica answers once"
             );
+            debug_assert!(
+                inquiry
+                    .logs
+                    .first()
+                    .is_none_or(|one| one.log.tp == inquiry.tp),
+                "the answer is about the partition in question"
+            );
             let ((shard, id), answer) = (inquiry.asker, Box::new(Answer::Logs(inquiry.logs)));
             context.act(Action::Notify(shard, Notice::Answer { id, answer }));
         }

@@ -146,6 +146,11 @@ impl Controller {
         from: BrokerId,
         beat: Heartbeat,
     ) {
+        debug_assert_eq!(
+            context.quorum.leader,
+            Some(context.own.broker),
+            "a deposed controller grants no lease"
+        );
         if beat.term != context.quorum.term || beat.echo > Some(context.now) {
             return;
         }
@@ -229,9 +234,14 @@ impl Controller {
             beat.term == context.quorum.term,
             "an echo of another term is a reading of another clock"
         );
+        debug_assert!(
+            beat.echo <= Some(context.now),
+            "an echo from the future extends no session"
+        );
         if let Some(echo) = beat.echo {
             contact.expires = contact.expires.max(echo.after(SESSION_TIMEOUT));
         }
+        debug_assert!(contact.heard <= context.now, "a pause is excused only once");
         contact.heard = context.now;
         contact.is_accused = false;
         contact.beat = beat;
@@ -260,6 +270,10 @@ impl Controller {
         debug_assert_eq!(
             contact.epoch, state.registered_at,
             "the contact is the registered process"
+        );
+        debug_assert!(
+            contact.expires <= context.now.after(SESSION_TIMEOUT),
+            "silence fences a broker within one session"
         );
         let beat = &contact.beat;
         let is_in_touch = beat
@@ -341,6 +355,10 @@ impl Controller {
         };
         contact.rival.take_if(|(rival, _)| *rival != claimant);
         let (_, since) = *contact.rival.get_or_insert((claimant, context.now));
+        debug_assert!(
+            since <= context.now,
+            "a live process can echo a later reading"
+        );
         if contact.beat.echo > Some(since) {
             context.send(id, Message::Refused(claimant));
         }
@@ -348,6 +366,10 @@ impl Controller {
 
     /// The length of the lease that answers a broker's newest heartbeat.
     fn lease_for(&self, context: &Context, id: BrokerId) -> Option<Duration> {
+        debug_assert!(
+            self.contacts.contains_key(&id),
+            "only a registered process gets a lease"
+        );
         let is_being_fenced = self.proposed.iter().any(|(broker, command, _)| {
             *broker == id
                 && matches!(
@@ -390,6 +412,10 @@ impl Controller {
             .copied()
             .collect();
         echoes.sort_unstable();
+        debug_assert!(
+            echoes.last() <= Some(&context.now),
+            "no voter confirms a future time"
+        );
         echoes.into_iter().nth_back(voters.len() / 2)
     }
 

@@ -66,6 +66,15 @@ pub fn plan_preferred(
         elections.len(),
         "each success is proposed"
     );
+    debug_assert!(
+        elections.len() <= ELECTIONS_MAX,
+        "the elections fit one entry"
+    );
+    debug_assert_eq!(
+        planned.len(),
+        elections.len(),
+        "a partition is elected once"
+    );
     (outcomes, elections)
 }
 
@@ -107,6 +116,10 @@ pub fn plan_unclean(
     debug_assert!(
         logs.iter().all(|one| one.log.tp == tp),
         "the hash covers the partition through its summaries"
+    );
+    debug_assert!(
+        state.replicas.contains(&best.broker),
+        "the plan lists the log that wins"
     );
     let mut hashed = Writer::new();
     hashed.u32(state.partition_epoch);

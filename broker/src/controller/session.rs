@@ -216,6 +216,12 @@ impl Session {
                 self.requests.pop_first();
             }
             let ticket = context.next_ticket();
+            debug_assert!(
+                self.requests
+                    .last_key_value()
+                    .is_none_or(|(last, _)| *last < ticket),
+                "tickets rise, so the first request is the oldest"
+            );
             self.requests.insert(ticket, asker);
             context.act(Action::Notify(
                 shard,
@@ -263,6 +269,10 @@ impl Session {
             .ack
             .as_ref()
             .filter(|(_, at)| context.now.since(*at) < SESSION_TIMEOUT);
+        debug_assert!(
+            ack.is_none() || context.quorum.leader.is_some(),
+            "an acknowledgement is dropped with its controller"
+        );
         Pulse {
             controller: ack.and(context.quorum.leader),
             voters: context.quorum.voters.clone(),
@@ -307,6 +317,12 @@ impl Session {
             "only a stamp of this term is echoed"
         );
         // An unregistered voter sends heartbeats too: its echo confirms the controller.
+        debug_assert!(
+            self.ack
+                .as_ref()
+                .is_none_or(|(ack, _)| ack.incarnation == context.own.incarnation),
+            "only a stamp for this process is echoed"
+        );
         let beat = Heartbeat {
             incarnation: context.own.incarnation,
             term: context.quorum.term,
@@ -342,6 +358,14 @@ impl Session {
             self.phase,
             Phase::Starting,
             "an attestation describes the disk at the start"
+        );
+        debug_assert!(
+            self.registered.is_none(),
+            "a process does not replace its own registration"
+        );
+        debug_assert_eq!(
+            self.config.incarnation, context.own.incarnation,
+            "the registration and the heartbeats name the same process"
         );
         let is_all_lossy = matches!(damage.get(DAMAGE_MAX), Some((_, Damage::Lossy)));
         damage.truncate(DAMAGE_MAX);
@@ -395,6 +419,10 @@ impl Session {
         let Phase::Stopping(deadline) = self.phase else {
             return;
         };
+        debug_assert!(
+            deadline <= context.now.after(HANDOVER_MAX),
+            "the handover is bounded"
+        );
         if matches!(self.registered, Some((_, Standing::Active))) && has_heir(context) {
             if context.now < deadline {
                 return;

@@ -362,6 +362,10 @@ impl Image {
         disk: [u8; 16],
         now: Timestamp,
     ) -> Result<u64, JoinRefusal> {
+        debug_assert!(
+            self.membership.is_founded(),
+            "only a founded cluster has invitations"
+        );
         let is_free =
             |id: &BrokerId| self.membership.member(*id).is_none() && self.broker(*id).is_none();
         let broker = wanted

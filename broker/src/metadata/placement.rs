@@ -42,6 +42,11 @@ pub(super) fn place(image: &Image, spread: Spread) -> Vec<Vec<BrokerId>> {
                 ..spread
             },
         );
+        debug_assert_eq!(
+            rest.len(),
+            assignment.len(),
+            "both halves cover the same partitions"
+        );
         assignment
             .iter_mut()
             .zip(rest)

@@ -130,6 +130,12 @@ impl Step {
             old.incarnation, new.incarnation,
             "only a new process attests its disk"
         );
+        debug_assert_eq!(id, new.endpoint.id, "a broker attests only its own disk");
+        debug_assert_eq!(
+            new.replaces,
+            Some(old.registered_at),
+            "a delayed attestation was refused"
+        );
         let damage: BTreeSet<_> = new.damage.iter().copied().collect();
         let before = self.image.clone();
         for topic in before.topics() {
@@ -374,6 +380,10 @@ fn grant(
     debug_assert!(
         is_current(state, request.partition_epoch),
         "the caller compared the partition epoch"
+    );
+    debug_assert!(
+        state.replicas.contains(&sender),
+        "only a replica changes the record"
     );
     let as_leader = require(state.leader == Some(sender), "the sender is not the leader");
     match &request.change {

@@ -98,6 +98,14 @@ pub(super) fn put_records(out: &mut Writer, membership: &Membership) -> u64 {
         debug_assert!(membership.invitations.is_empty(), "only a member invites");
         return 0;
     }
+    debug_assert!(
+        membership.members.size() <= BROKERS_MAX,
+        "the decoder accepts this many members"
+    );
+    debug_assert!(
+        membership.invitations.size() <= INVITATIONS_MAX,
+        "the decoder accepts this many invitations"
+    );
     out.record(MEMBERSHIP, |out| {
         out.u32(membership.admissions)
             .count(membership.members.size());
@@ -106,6 +114,10 @@ pub(super) fn put_records(out: &mut Writer, membership: &Membership) -> u64 {
                 broker_of(member.raft_id),
                 broker,
                 "the decoder derives the broker id"
+            );
+            debug_assert!(
+                member.raft_id >> 32 <= u64::from(membership.admissions),
+                "a Raft id is not ahead of the admissions"
             );
             out.u64(member.raft_id).raw(&member.disk);
             out.u64(member.admitted_at.get())

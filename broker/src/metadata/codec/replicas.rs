@@ -270,6 +270,10 @@ pub(super) fn put_records(out: &mut Writer, image: &Image) -> u64 {
             );
             continue;
         };
+        debug_assert!(
+            broker.registered_at <= broker.standing_since,
+            "the decoder reads the same standing back"
+        );
         out.record(PROFILE, |out| {
             put_listeners(out.u32(broker.id().get()), &broker.endpoint.listeners);
             put_profile(out, profile);
