@@ -258,6 +258,10 @@ fn admit_data_link(
     shard: ShardId,
 ) -> Result<Ends, Ending> {
     let broker = name.broker;
+    // The list of members is empty during the start, and is set before the cores are attached.
+    if shared.cores.get().is_none() {
+        return Err(Ending::other("the data cores have not started yet"));
+    }
     if shared
         .member(broker)
         .is_none_or(|member| member.disk != name.disk)
