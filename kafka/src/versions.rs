@@ -268,7 +268,7 @@ pub const TABLE: &[Api] = &[
     api(ApiKey::DescribeUserScramCredentials, "DescribeUserScramCredentials", (0, 0), Some(0), SMALL),
     api(ApiKey::AlterUserScramCredentials, "AlterUserScramCredentials", (0, 0), Some(0), SMALL),
     api(ApiKey::DescribeQuorum, "DescribeQuorum", (0, 2), Some(0), SMALL)
-        .note("the voter's address is that of the broker: it has no listener of its own"),
+        .note("a voter is listed with the Kafka address of its broker, not the peer port"),
     api(ApiKey::UpdateFeatures, "UpdateFeatures", (0, 2), Some(0), SMALL)
         .note("each feature has one level, which is on"),
     api(ApiKey::DescribeCluster, "DescribeCluster", (0, 2), Some(0), SMALL)
