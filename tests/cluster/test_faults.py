@@ -8,6 +8,7 @@ import time
 
 import mutator
 import pytest
+from broker import wait_until
 from scene import staged
 
 soak = pytest.mark.skipif(not os.environ.get("TEST_SOAK"), reason="runs with --soak")
@@ -97,7 +98,7 @@ def test_nothing_is_lost_when_every_disk_is_wiped_in_turn(tmp_path):
 def test_five_nodes_keep_their_quorum_without_two(tmp_path):
     with judged(tmp_path, nodes=5) as scene:
         with scene.killed(scene.node("controller"), scene.node("leader")):
-            scene.cluster.controller()
+            wait_until("both are fenced", lambda: len(scene.cluster.ask("Metadata", topics=[])["brokers"]) == 3)
             scene.cluster.create("meanwhile")
 
 

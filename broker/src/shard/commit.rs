@@ -15,14 +15,15 @@ use model::batch::BatchInfo;
 use model::ids::{BatchSequence, PartitionId};
 use model::offset::Offset;
 use model::time::Now;
-use storage::LogId;
+use storage::{Admit, LogId};
 
 use super::append::Placed;
+use super::links::Refusal;
 use super::{Output, Shard};
 use crate::partition::replicated::Producer;
 use crate::peer::leader::Request;
 
-/// How long the refusal of a producer's first batch is remembered: the usual timeout of the requests behind it.
+/// How long the refusal of a producer's batch is remembered: the usual timeout of the requests behind it.
 const REFUSAL_MEMORY: Duration = Duration::from_secs(30);
 
 /// Producers whose refusal is remembered.
@@ -62,36 +63,42 @@ impl Shard {
     ) -> Result<(), AppendError> {
         self.check_producer(now, log, acks)
             .inspect_err(|_| self.note_refusal(now, info))?;
-        // An unknown producer may begin at any sequence. The batch behind a refused first one must not, or it would
-        // overtake the retry.  spec: KAFKA-14312
-        if let Some(producer) = info.producer
-            && self
-                .peers
-                .refused_firsts
-                .contains_key(&(producer.id, producer.epoch))
-            && let Some(got) = producer
-                .base_sequence
-                .map(BatchSequence::get)
-                .filter(|got| *got != 0)
-            && self.store.producer(log, producer.id).is_none()
-        {
-            return Err(AppendError::OutOfOrder { expected: 0, got });
+        match self.overtakes_refused_batch(now, log, info) {
+            // OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka raise its epoch and send its unanswered batches as new
+            // ones, which duplicates those that are in the log. Every client simply retries after this error.
+            true => Err(AppendError::NotEnoughReplicas),
+            false => Ok(()),
         }
-        Ok(())
+    }
+
+    /// Whether a batch was in flight behind one that this shard has refused.
+    fn overtakes_refused_batch(&self, now: Now, log: LogId, info: &BatchInfo) -> bool {
+        let Some(producer) = info.producer else {
+            return false;
+        };
+        let Some(refusal) = self.peers.refusals.get(&(producer.id, producer.epoch)) else {
+            return false;
+        };
+        match self.store.producer(log, producer.id) {
+            Some(_) => matches!(self.store.admit(now, log, info), Admit::OutOfOrder { .. }),
+            // An unknown producer may begin at any sequence, unless its first batch was refused.  spec: KAFKA-14312
+            None => refusal.has_first && producer.base_sequence != Some(BatchSequence::new(0)),
+        }
     }
 
     /// Notes a batch that was refused for a reason that may end at any moment.
     #[cold]
     pub(super) fn note_refusal(&mut self, now: Now, info: &BatchInfo) {
-        if let Some(producer) = info.producer
-            && producer.base_sequence == Some(BatchSequence::new(0))
-            && self.peers.is_active
-            && self.peers.refused_firsts.len() < REFUSALS_MAX
-        {
+        let Some(producer) = info.producer.filter(|_| self.peers.is_active) else {
+            return;
+        };
+        let (refusals, key) = (&mut self.peers.refusals, (producer.id, producer.epoch));
+        let earlier = refusals.remove(&key);
+        if refusals.len() < REFUSALS_MAX {
+            let has_first = producer.base_sequence == Some(BatchSequence::new(0))
+                || earlier.is_some_and(|earlier| earlier.has_first);
             let until = now.instant.after(REFUSAL_MEMORY);
-            self.peers
-                .refused_firsts
-                .insert((producer.id, producer.epoch), until);
+            refusals.insert(key, Refusal { until, has_first });
         }
     }
 

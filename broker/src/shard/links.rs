@@ -53,6 +53,15 @@ pub(super) struct Route {
     asks: Vec<(u64, Bytes)>,
 }
 
+/// The recent refusals of one producer's batches.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Refusal {
+    /// When they are forgotten.
+    pub(super) until: Instant,
+    /// Whether one of the batches had sequence zero.
+    pub(super) has_first: bool,
+}
+
 /// Everything that a shard keeps for replication, apart from its led partitions.
 #[derive(Debug, Default)]
 pub(super) struct Peers {
@@ -78,8 +87,8 @@ pub(super) struct Peers {
     pub(super) watched: Vec<LogId>,
     pub(super) last_stream: u64,
     pub(super) reports: Reports,
-    /// Producers whose first batch for some partition was refused, and when that is forgotten.
-    pub(super) refused_firsts: BTreeMap<(ProducerId, ProducerEpoch), Instant>,
+    /// Producers with a recently refused batch for some partition.
+    pub(super) refusals: BTreeMap<(ProducerId, ProducerEpoch), Refusal>,
     lost_asks: Vec<u64>,
     /// The timer that asks for another round.
     next_round: Option<TimerId>,
@@ -394,8 +403,8 @@ impl Shard {
             self.tick_leader(now, log);
         }
         self.peers
-            .refused_firsts
-            .retain(|_, until| now.instant < *until);
+            .refusals
+            .retain(|_, refusal| now.instant < refusal.until);
         self.tick_reports();
     }
 

@@ -261,13 +261,30 @@ fn batch_does_not_overtake_the_refused_first_one_of_its_producer() {
     trio.lose(0);
     assert_eq!(
         trio.write_sequence(1, 1),
-        Some(Err(AppendError::OutOfOrder {
-            expected: 0,
-            got: 1
-        }))
+        Some(Err(AppendError::NotEnoughReplicas))
     );
     assert_eq!(trio.write_sequence(1, 0), Some(Ok(1)));
     assert_eq!(trio.write_sequence(1, 1), Some(Ok(2)));
+}
+
+#[test]
+fn batch_behind_a_refused_one_gets_an_error_that_keeps_the_producer_epoch() {
+    let mut trio = Trio::new();
+    assert_eq!(trio.write_sequence(0, 0), Some(Ok(0)));
+    assert!(matches!(trio.write_sequence(1, 1), Some(Err(_))));
+    trio.lose(0);
+    assert_eq!(
+        trio.write_sequence(1, 2),
+        Some(Err(AppendError::NotEnoughReplicas))
+    );
+    assert_eq!(trio.write_sequence(1, 0), Some(Ok(0)));
+    assert_eq!(trio.write_sequence(1, 1), Some(Ok(1)));
+    trio.pass(31_000);
+    let gap = AppendError::OutOfOrder {
+        expected: 2,
+        got: 3,
+    };
+    assert_eq!(trio.write_sequence(1, 3), Some(Err(gap)));
 }
 
 #[test]
@@ -398,10 +415,7 @@ fn leader_does_not_resign_to_a_follower_with_a_full_disk() {
 fn batch_does_not_overtake_a_first_one_that_met_a_full_disk() {
     let mut trio = Trio::new();
     trio.write(0, Acks::All, 1);
-    let overtaking = AppendError::OutOfOrder {
-        expected: 0,
-        got: 1,
-    };
+    let overtaking = AppendError::NotEnoughReplicas;
     for (free, sequence, error) in [
         (1 << 30, 0, AppendError::DiskFull),
         (1 << 40, 1, overtaking),
