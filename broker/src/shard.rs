@@ -9,6 +9,7 @@ mod admin;
 mod ahead;
 mod append;
 mod commit;
+mod confirm;
 mod control;
 mod directory;
 mod elections;

@@ -159,7 +159,20 @@ impl Channel {
 
     pub(crate) fn handle_beat(&mut self, now: Instant, clock: Instant, echo: Option<Instant>) {
         self.their_clock = Some(clock);
-        self.echoed = echo.filter(|echo| *echo <= now);
+        self.echoed = self.echoed.max(echo.filter(|echo| *echo <= now));
+        if echo.is_none() {
+            self.outbox.push(Message::Beat(now, Some(clock)));
+        }
+    }
+
+    /// Sends a beat without an echo, which the peer answers at once.
+    pub(crate) fn ask_for_echo(&mut self, now: Instant) {
+        self.outbox.push(Message::Beat(now, None));
+    }
+
+    /// Whether the peer has confirmed all its streams since this instant.
+    pub(crate) fn has_echoed(&self, since: Instant) -> bool {
+        self.echoed >= Some(since)
     }
 
     /// Whether the peer has recently confirmed all its streams. It ends a stream before it echoes a later beat.

@@ -96,6 +96,7 @@ impl Shard {
     pub(super) fn tell_group(&mut self, now: Now, origin: Origin, command: GroupCommand) {
         match self.partition_of_group(command.group()) {
             Some(partition) if !self.lacks_lease(now, partition) => {
+                self.note_asked(origin, partition);
                 let place = Place {
                     now,
                     origin,
@@ -194,7 +195,7 @@ impl Shard {
 
     pub(super) fn handle_coordinator_output(&mut self, now: Now, output: Output) {
         match output {
-            Output::Reply { origin, reply } => self.reply(origin, reply),
+            Output::Reply { origin, reply } => self.reply_as_coordinator(now, origin, reply),
             Output::Append {
                 write,
                 partition,

@@ -71,6 +71,7 @@ pub(super) struct Peers {
     pub(super) epoch: Option<BrokerEpoch>,
     /// The end of the controller's lease.
     pub(super) lease: Instant,
+    pub(super) confirmations: super::confirm::Confirmations,
     pub(super) flow: FlowLimits,
     pub(super) channels: BTreeMap<LinkId, Channel>,
     pub(super) routes: BTreeMap<PeerCore, Route>,
@@ -351,6 +352,7 @@ impl Shard {
     /// Closes all links at the start of the orderly stop. Leaderships were handed over before.
     pub(super) fn stop_links(&mut self, now: Now) {
         debug_assert_eq!(self.phase, Phase::Stopping, "no link opens after this");
+        self.release_confirmed(now);
         while let Some(link) = self.peers.channels.keys().next().copied() {
             self.outputs
                 .push_back(Output::Peer(PeerOutput::Close(link)));
@@ -418,6 +420,7 @@ impl Shard {
         self.report_lost_asks(now);
         self.start_elected(now);
         self.react(now);
+        self.release_confirmed(now);
         let has_more = self.push_records(now);
         self.send_acks();
         self.send_requests();

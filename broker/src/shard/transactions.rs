@@ -566,6 +566,7 @@ impl Shard {
         };
         let topics = ImageTopics(&self.image, &self.config.broker);
         self.transactions.handle_command(place, asked, &topics);
+        self.note_asked(origin, partition);
     }
 
     /// No producer id came for a command that needs one.

@@ -236,11 +236,60 @@ fn a_new_coordinator_serves_only_when_its_whole_log_is_committed() {
 #[test]
 fn a_coordinator_without_a_lease_serves_no_offsets() {
     let mut trio = replicated();
-    trio.nodes[1].is_cut = true;
     assert_eq!(offset(&mut trio, 1), Ok(None));
+    trio.nodes[1].is_cut = true;
     trio.notify(1, Notice::Lease(Instant::ZERO));
     trio.pass(2_100);
     assert_eq!(offset(&mut trio, 1), Err(GroupError::NotAvailable));
+}
+
+#[test]
+fn a_coordinator_deposed_within_its_lease_fences_no_producer_and_gives_no_offsets() {
+    let mut trio = replicated();
+    let mut producer = producer(&mut trio);
+    producer.epoch = model::ids::ProducerEpoch::new(producer.epoch.get() + 1);
+    let add = || {
+        TransactionCommand::Add(Add {
+            id: ID.into(),
+            producer,
+            partitions: vec![("t".into(), P0)],
+        })
+    };
+    let refusal = |reply| match reply {
+        Some(Reply::Transaction(TransactionReply::Done(result))) => result.err(),
+        other => panic!("{other:?}"),
+    };
+    trio.pass(100);
+    assert_eq!(
+        refusal(Some(ask(&mut trio, 1, add()))),
+        Some(TransactionError::Fenced)
+    );
+
+    trio.nodes[1].is_behind = true;
+    depose(&mut trio, 1);
+    trio.pass(100);
+    let query = CommittedQuery {
+        group: "g".into(),
+        partitions: None,
+        requires_stable: false,
+        member: None,
+    };
+    let tickets = [
+        trio.send(1, add()),
+        trio.send(1, GroupCommand::FetchCommitted(query)),
+    ];
+    assert!(tickets.iter().all(|ticket| trio.reply(*ticket).is_none()));
+    trio.pass(4_200);
+    assert_eq!(
+        refusal(trio.reply(tickets[0])),
+        Some(TransactionError::NotAvailable)
+    );
+    assert!(matches!(
+        trio.reply(tickets[1]),
+        Some(Reply::Group(GroupReply::CommittedOffsets(Err(
+            GroupError::NotAvailable
+        ))))
+    ));
 }
 
 #[test]
