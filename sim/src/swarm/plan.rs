@@ -130,6 +130,7 @@ const MOTIFS: &[&str] = &[
     "+200 Kill Follower 1, Registered+0 PowerCut Leader 900",
     // A request to add a replica outlives that replica's process (KIP-903).
     "+100 Kill Follower 200, Expansion+0 MuteControl Actor 1200, +0 Kill Subject 1",
+    // The same request arrives after the replica has stopped (KIP-841).
     "+100 Kill Follower 200, Expansion+0 MuteControl Actor 300, +0 Stop Subject 500",
     // A replica joins while the new leader's watermark lags (KAFKA-7128).
     "+400 Kill Follower 100, Fenced+0 StallLogs Actor 1200, +0 CutData Leader 100, +20 Kill Leader 1200",
@@ -138,11 +139,16 @@ const MOTIFS: &[&str] = &[
     "+200 Lie Any 100, +0 PowerCut All 200",
     // The minimum changes while the ELR has members.
     "+100 MinIsr Any 0, +100 Kill Follower 1500, +200 MinIsr Any 0, +100 Stop Follower 900, +200 MinIsr Any 0",
+    // A crash or an election meets a truncation.
     "+200 CutData Leader 200, +20 Kill Leader 200, Cut+0 PowerCut Actor 100",
     "+200 CutData Leader 200, +20 Elect Follower 0, Cut+0 StallDisk Actor 200, +0 Elect Actor 0",
+    // A leader dies with a request in flight.
     "+100 CutData Follower 2500, Shrink+0 MuteControl Actor 500, +0 Kill Actor 300",
+    // A voter restarts after its vote.
     "+100 Kill Controller 300, Vote+0 Kill Actor 1",
+    // A follower returns below the log start.
     "+100 Kill Follower 2500, +2000 DeleteRecords Any 0, Cut+0 Kill Any 100",
+    // Only a replica outside the ELR is left.
     "+100 Stop Any 900, +300 Stop Any 2500, +300 Stop Any 2500, +900 ElectUnclean All 0",
 ];
 

@@ -108,9 +108,11 @@ impl Run {
             (VOLATILE, &[]),
             (TRIMMED, &[Fault::DeleteRecords]),
         ];
-        let drawn = needs
-            .into_iter()
-            .filter(|(_, faults)| prng.chance(1, 4) || self.plan.has(faults));
+        // Compaction takes several seconds to drop a tombstone.
+        let is_long = self.plan.0.iter().any(|step| step.lasts_ms > 7_000);
+        let drawn = needs.into_iter().filter(|(topic, faults)| {
+            prng.chance(1, 4) || self.plan.has(faults) || (is_long && *topic == PRICES)
+        });
         self.topics.extend(drawn.map(|(topic, _)| topic));
         self.topics.extend(
             self.plan
