@@ -63,27 +63,34 @@ impl Shard {
     ) -> Result<(), AppendError> {
         self.check_producer(now, log, acks)
             .inspect_err(|_| self.note_refusal(now, info))?;
-        match self.overtakes_refused_batch(now, log, info) {
-            // OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka raise its epoch and send its unanswered batches as new
-            // ones, which duplicates those that are in the log. Every client simply retries after this error.
-            true => Err(AppendError::NotEnoughReplicas),
-            false => Ok(()),
+        let Some(gap) = self.gap_behind_refusal(now, log, info) else {
+            return Ok(());
+        };
+        // After a loss of acknowledged records no retry closes the gap, and the producer must hear of it.
+        let record = self
+            .directory
+            .get(log)
+            .and_then(|one| self.image.partition(one.tp));
+        if acks != Acks::All || record.is_some_and(|record| record.unclean_since.is_some()) {
+            return Err(gap);
         }
+        // OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka raise its epoch and send its unanswered batches as new
+        // ones, which duplicates those that are in the log. Every client simply retries after this error.
+        Err(AppendError::NotEnoughReplicas)
     }
 
-    /// Whether a batch was in flight behind one that this shard has refused.
-    fn overtakes_refused_batch(&self, now: Now, log: LogId, info: &BatchInfo) -> bool {
-        let Some(producer) = info.producer else {
-            return false;
-        };
-        let Some(refusal) = self.peers.refusals.get(&(producer.id, producer.epoch)) else {
-            return false;
-        };
-        match self.store.producer(log, producer.id) {
-            Some(_) => matches!(self.store.admit(now, log, info), Admit::OutOfOrder { .. }),
-            // An unknown producer may begin at any sequence, unless its first batch was refused.  spec: KAFKA-14312
-            None => refusal.has_first && producer.base_sequence != Some(BatchSequence::new(0)),
+    /// The gap before a batch that may have been in flight behind one that this shard has refused.
+    fn gap_behind_refusal(&self, now: Now, log: LogId, info: &BatchInfo) -> Option<AppendError> {
+        let producer = info.producer?;
+        let refusal = self.peers.refusals.get(&(producer.id, producer.epoch))?;
+        if let Admit::OutOfOrder { expected, got } = self.store.admit(now, log, info) {
+            return Some(AppendError::OutOfOrder { expected, got });
         }
+        // An unknown producer may begin at any sequence, unless its first batch was refused.  spec: KAFKA-14312
+        let got = producer.base_sequence?.get();
+        let is_unknown = self.store.producer(log, producer.id).is_none();
+        (is_unknown && refusal.has_first && got != 0)
+            .then_some(AppendError::OutOfOrder { expected: 0, got })
     }
 
     /// Notes a batch that was refused for a reason that may end at any moment.
