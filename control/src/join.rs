@@ -58,11 +58,11 @@ impl Applicant<'_> {
     /// The cluster refused or cannot be reached, the file system failed, or a stop was asked for.
     pub fn apply(&self) -> Result<(), ControlError> {
         let earlier = keys::read_pending(self.data_dir)?;
-        let disk = earlier.map_or_else(keys::random, |pending| Ok(pending.disk))?;
-        keys::write_pending(self.data_dir, &PendingJoin { disk, seat: None })?;
+        let claim = earlier.map_or_else(keys::random, |pending| Ok(pending.claim))?;
+        keys::write_pending(self.data_dir, &PendingJoin { claim, seat: None })?;
         let request = JoinRequest {
             secret: self.token.secret.clone(),
-            disk,
+            claim,
             broker: self.broker,
             address: self.port.advertised.clone(),
             nonce: keys::random()?,
@@ -80,7 +80,7 @@ impl Applicant<'_> {
                 keys::write_pending(
                     self.data_dir,
                     &PendingJoin {
-                        disk,
+                        claim,
                         seat: Some(seat),
                     },
                 )

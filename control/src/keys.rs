@@ -14,7 +14,7 @@ use api::Secret;
 use cluster::joining::{KeyFile, PendingJoin};
 use model::wire::DecodeError;
 use tls::TlsError;
-use tls::peer::{Authority, Chain, Credentials, Key, Name};
+use tls::peer::{Authority, Chain, Credentials, Key, Name, fingerprint};
 
 use crate::directory::{io_error, sync_directory};
 use crate::settings::ControlError;
@@ -52,6 +52,13 @@ pub fn read_keys(data_dir: &Path) -> Result<Option<KeyFile>, ControlError> {
 /// The file system failed.
 pub fn write_keys(data_dir: &Path, keys: &KeyFile) -> Result<(), ControlError> {
     replace(data_dir, KEY_FILE, keys.encode().expose())
+}
+
+/// The disk id of a joining broker. Its certificate shows the id to any caller, so only the claim may repeat a join.
+#[must_use]
+pub fn disk_id(claim: [u8; 16]) -> [u8; 16] {
+    let hash = fingerprint(&claim);
+    std::array::from_fn(|at| hash[at])
 }
 
 /// Reads the record of a join that was interrupted.

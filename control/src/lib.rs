@@ -25,7 +25,7 @@ mod worker;
 pub use check::{MetadataFinding, MetadataSeverity, check, check_membership};
 pub use handle::{ControlHandle, start};
 pub use join::{Applicant, finish_join};
-pub use keys::{JOIN_FILE, KEY_FILE, read_keys, read_pending, write_keys};
+pub use keys::{JOIN_FILE, KEY_FILE, disk_id, read_keys, read_pending, write_keys};
 pub use mailbox::Port;
 pub use seed::seed;
 pub use settings::{BindFn, ControlConfig, ControlError, FatalFn, FirstUserFn, ImageFn, PeerPort};

@@ -82,13 +82,13 @@ fn open_directory(config: &ServeConfig, keys: Option<&KeyFile>) -> Result<Direct
     match (control::read_pending(&config.data_dir)?, keys) {
         (
             Some(PendingJoin {
-                disk,
+                claim,
                 seat: Some(seat),
             }),
             Some(keys),
         ) => {
             let identity = Identity {
-                disk,
+                disk: control::disk_id(claim),
                 cluster: keys.cluster,
                 broker: seat.broker,
             };

@@ -108,8 +108,9 @@ def test_a_token_admits_one_broker_which_may_keep_it_in_its_environment(tmp_path
         second.start().stop()
         second.start().stop()
         assert second.id == 2
-        said = refused(tmp_path / "third")
-        assert "used" in said and contents(tmp_path / "third") == {}
+        # The address is dead: the token must be refused before the cluster calls anybody.
+        said = refused(tmp_path / "third", "--peer-advertise", "127.0.0.1:1")
+        assert "cannot reach" not in said and " used" in said and contents(tmp_path / "third") == {}
         first.stop()
         shown = subprocess.run([binary(), "serve", "--help"], capture_output=True, text=True).stdout
         assert token not in first.log() + second.log() + said + shown

@@ -250,6 +250,26 @@ impl Image {
         })
     }
 
+    /// Checks that an invitation is still good for the broker with this disk. Changes nothing.
+    ///
+    /// # Errors
+    /// The invitation is unknown, used or expired.
+    pub fn check_invitation(
+        &self,
+        id: [u8; 16],
+        now: Timestamp,
+        broker: Option<BrokerId>,
+        disk: [u8; 16],
+    ) -> Result<(), JoinRefusal> {
+        let joiner = (self.membership.claimed_by(broker, disk), disk);
+        match self.clone().admit(id, now, joiner) {
+            Err(refusal @ (JoinRefusal::Unknown | JoinRefusal::Used | JoinRefusal::Expired)) => {
+                Err(refusal)
+            }
+            _ => Ok(()),
+        }
+    }
+
     pub(super) fn change_membership(
         &mut self,
         command: &MembershipCommand,

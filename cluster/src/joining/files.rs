@@ -43,8 +43,8 @@ pub struct Seat {
 /// A join that has begun.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PendingJoin {
-    /// The id of the directory. The cluster recognises a repeated request by it.
-    pub disk: [u8; 16],
+    /// A private value whose hash is the id of the directory. The cluster recognises a repeated request by it.
+    pub claim: [u8; 16],
     /// `None` until the cluster has answered.
     pub seat: Option<Seat>,
 }
@@ -111,7 +111,7 @@ impl PendingJoin {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         seal(Kind::PendingJoin, |out| {
-            out.raw(&self.disk).flag(self.seat.is_some());
+            out.raw(&self.claim).flag(self.seat.is_some());
             if let Some(seat) = self.seat {
                 seat.write(out);
             }
@@ -125,7 +125,7 @@ impl PendingJoin {
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         unseal(Kind::PendingJoin, bytes, |reader| {
             Ok(Self {
-                disk: reader.array()?,
+                claim: reader.array()?,
                 seat: reader.flag()?.then(|| Seat::read(reader)).transpose()?,
             })
         })

@@ -31,8 +31,8 @@ pub struct Protection {
 pub struct JoinRequest {
     /// The token's secret.
     pub secret: Secret,
-    /// The id of its data directory.
-    pub disk: [u8; 16],
+    /// A private value whose hash is the id of its data directory.
+    pub claim: [u8; 16],
     /// The id that it wants; the next free one if `None`.
     pub broker: Option<BrokerId>,
     /// Its advertised peer address.
@@ -106,7 +106,7 @@ impl JoinRequest {
         } = self.protection;
         Bytes::from(seal(Kind::Request, |out| {
             out.raw(self.secret.expose())
-                .raw(&self.disk)
+                .raw(&self.claim)
                 .flag(self.broker.is_some());
             if let Some(broker) = self.broker {
                 out.u32(broker.get());
@@ -124,7 +124,7 @@ impl JoinRequest {
         unseal(Kind::Request, bytes, |reader| {
             Ok(Self {
                 secret: Secret::new(reader.raw(Token::SECRET_BYTES)?),
-                disk: reader.array()?,
+                claim: reader.array()?,
                 broker: reader
                     .flag()?
                     .then(|| reader.u32().map(BrokerId::new))

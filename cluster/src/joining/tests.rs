@@ -60,7 +60,7 @@ fn a_pending_join_is_read_back_and_is_no_key_file() {
         }),
     ] {
         let pending = PendingJoin {
-            disk: [4; 16],
+            claim: [4; 16],
             seat,
         };
         assert_eq!(PendingJoin::decode(&pending.encode()).unwrap(), pending);

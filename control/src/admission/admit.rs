@@ -1,7 +1,7 @@
 //! From a new broker's request to its answer.
 //!
 //! Owns: the order of the checks: secret, security settings, address, commit.
-//! Never: logs, dials or reveals a setting for a request without a known secret.
+//! Never: logs, dials or reveals a setting for a request without a usable token.
 //! Invariants: only the last step uses the invitation up, so a rejected broker can come back with the same token.
 //! Source: ADR-0038.
 
@@ -12,9 +12,11 @@ use broker::metadata::membership::{JoinRefusal, MembershipCommand};
 use broker::metadata::{Image, MetadataResult};
 use cluster::Node;
 use cluster::joining::{JoinAnswer, JoinRequest, KeyFile, Protection, Rejection, Seat};
+use model::time::Timestamp;
 
 use super::{Admission, Done, Purpose, digest};
 use crate::callback;
+use crate::keys::disk_id;
 use crate::links::LinkId;
 
 /// Calls back that may wait. They run in turn, and a silent address takes seconds.
@@ -37,7 +39,7 @@ impl Admission {
         (link, from): (LinkId, SocketAddr),
         frame: &[u8],
     ) {
-        let candidate = match authenticate(image, frame) {
+        let candidate = match authenticate(image, (self.config.clock)().wall, frame) {
             Ok(request) => Candidate {
                 link,
                 from,
@@ -72,7 +74,7 @@ impl Admission {
             invitation: digest(&request.secret).0,
             now: (self.config.clock)().wall,
             broker: request.broker,
-            disk: request.disk,
+            disk: disk_id(request.claim),
         };
         self.propose(node, command, Purpose::Admit(candidate));
     }
@@ -128,7 +130,7 @@ impl Admission {
     }
 }
 
-fn authenticate(image: &Image, frame: &[u8]) -> Result<JoinRequest, Rejection> {
+fn authenticate(image: &Image, now: Timestamp, frame: &[u8]) -> Result<JoinRequest, Rejection> {
     let request = JoinRequest::decode(frame).map_err(|error| {
         Rejection::new(
             format!("the cluster cannot read the request: {error}"),
@@ -137,10 +139,14 @@ fn authenticate(image: &Image, frame: &[u8]) -> Result<JoinRequest, Rejection> {
     })?;
     // The time of this comparison depends on hashes only, which reveal nothing of a secret.
     let (id, hash) = digest(&request.secret);
-    match image.membership().secret(&id) == Some(&hash) {
-        true => Ok(request),
-        false => Err(explain(JoinRefusal::Unknown)),
+    if image.membership().secret(&id) != Some(&hash) {
+        return Err(explain(JoinRefusal::Unknown));
     }
+    // Used tokens stay in unit files. The commit checks again, but it follows the call back.
+    image
+        .check_invitation(id, now, request.broker, disk_id(request.claim))
+        .map_err(explain)?;
+    Ok(request)
 }
 
 /// Every broker serves the cluster's data, so the weakest one decides how well it is protected.
