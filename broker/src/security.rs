@@ -117,8 +117,12 @@ impl Guard {
     #[inline]
     pub fn review(&self, now: Now, origin: Origin, reply: &mut Reply) {
         if !matches!(reply, Reply::Partition(PartitionReply::Appended(_))) {
-            self.change(|state| state.review(now, origin, reply));
+            self.review_other(now, origin, reply);
         }
+    }
+
+    fn review_other(&self, now: Now, origin: Origin, reply: &mut Reply) {
+        self.change(|state| state.review(now, origin, reply));
     }
 
     /// Hands an event to the audit log.

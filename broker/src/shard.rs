@@ -463,7 +463,9 @@ impl Shard {
             self.load_groups(now);
             self.react(now);
         }
-        self.settle_stop(now);
+        if self.phase == Phase::Stopping {
+            self.settle_stop(now);
+        }
         debug_assert!(
             self.phase != Phase::Stopped || self.store.is_shut_down(),
             "a stopped shard has a stopped store"

@@ -80,6 +80,7 @@ impl Request {
 ///
 /// # Errors
 /// The length is impossible, over the limit of its API, or another protocol's first bytes.
+#[inline(always)]
 pub(crate) fn length(received: &[u8], ceiling: usize) -> Result<Option<usize>, SessionError> {
     let Some(prefix) = received.first_chunk::<PREFIX_BYTES>() else {
         return Ok(None);

@@ -365,7 +365,16 @@ impl Schedule {
         }
     }
 
+    /// The broker asks after every input, and mostly there is none.
+    #[inline]
     pub(crate) fn poll_event(&mut self, logs: &mut Logs) -> Option<StoreEvent> {
+        if self.events.is_empty() {
+            return None;
+        }
+        self.pop_event(logs)
+    }
+
+    fn pop_event(&mut self, logs: &mut Logs) -> Option<StoreEvent> {
         let event = self.events.pop_front()?;
         match event {
             StoreEvent::Advanced(id) => {

@@ -93,6 +93,7 @@ impl Store {
     }
 
     /// The next event for the broker.
+    #[inline]
     pub fn poll_event(&mut self) -> Option<StoreEvent> {
         self.shared.schedule.poll_event(&mut self.shared.logs)
     }

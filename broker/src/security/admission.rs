@@ -49,16 +49,23 @@ pub(super) struct Awaited {
 impl State {
     #[inline]
     pub(super) fn clears(&mut self, origin: Origin, command: &Command) -> bool {
+        match command {
+            Command::Partition(PartitionCommand::Append(append)) => {
+                let passport = self.passports.get(&origin.caller.connection);
+                passport.is_some_and(|passport| passport.may_append(append, self.edition))
+            }
+            Command::Partition(PartitionCommand::Fetch(fetch)) => {
+                self.clears_fetch(origin, &fetch.topic)
+            }
+            _ => false,
+        }
+    }
+
+    fn clears_fetch(&mut self, origin: Origin, key: &TopicKey) -> bool {
         let Some(passport) = self.passports.get(&origin.caller.connection) else {
             return false;
         };
-        if let Command::Partition(PartitionCommand::Append(append)) = command {
-            return passport.may_append(append, self.edition);
-        }
-        let Command::Partition(PartitionCommand::Fetch(fetch)) = command else {
-            return false;
-        };
-        let Some(topic) = passport.readable(&fetch.topic, self.edition) else {
+        let Some(topic) = passport.readable(key, self.edition) else {
             return false;
         };
         debug_assert_eq!(

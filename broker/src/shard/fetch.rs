@@ -159,6 +159,7 @@ impl Shard {
     }
 
     /// Tries a bounded number of queued requests again.
+    #[inline(never)]
     pub(super) fn retry_parked(&mut self, now: Now) {
         for _ in 0..RETRIES_PER_INPUT_MAX {
             let Some((log, origin)) = self.retries.fetches.pop_front() else {

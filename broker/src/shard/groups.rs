@@ -72,6 +72,7 @@ impl Topics for ImageTopics<'_> {
 
 impl Shard {
     /// Replays a bounded part of the loading partitions.
+    #[inline(never)]
     pub(super) fn load_groups(&mut self, now: Now) {
         let topics = ImageTopics(&self.image, &self.config.broker);
         if self.groups.load(now, &mut self.store, &topics) {
@@ -193,6 +194,7 @@ impl Shard {
             .ok_or(GroupError::NotAvailable)
     }
 
+    #[inline(never)]
     pub(super) fn handle_coordinator_output(&mut self, now: Now, output: Output) {
         match output {
             Output::Reply { origin, reply } => self.reply_as_coordinator(now, origin, reply),

@@ -66,8 +66,10 @@ impl Shard {
     }
 
     /// Reports the stop once the store is done.
+    #[cold]
     pub(super) fn settle_stop(&mut self, now: Now) {
-        if self.phase == Phase::Stopping && self.store.is_shut_down() {
+        debug_assert_eq!(self.phase, Phase::Stopping, "a stop has begun");
+        if self.store.is_shut_down() {
             for log in self.directory.logs() {
                 self.abandon_writers(log);
             }

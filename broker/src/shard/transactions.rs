@@ -595,6 +595,7 @@ impl Shard {
     }
 
     /// Asks a partition for a marker.
+    #[inline(never)]
     pub(super) fn ask_for_marker(&mut self, now: Now, marking: Marking) {
         let coordinator = self.directory.log_of(marking.coordinator);
         let coordinator = coordinator.and_then(|log| self.directory.get(log));

@@ -202,6 +202,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The raw bytes of a non-null string, for callers that need not decode it.
+    #[inline(always)]
     pub(crate) fn text_bytes(&mut self) -> Result<&'a [u8], WireError> {
         let at = self.place();
         self.nullable_text_bytes()?

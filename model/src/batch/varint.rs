@@ -12,7 +12,21 @@ const PAYLOAD: u8 = 0x7f;
 const BYTES_MAX: usize = 10;
 
 /// Takes a signed 64 bit value off the front.
+#[inline(always)]
 pub(super) fn take_i64(bytes: &mut &[u8]) -> Option<i64> {
+    // Nearly all deltas and lengths fit one or two bytes.
+    let (value, rest) = match *bytes {
+        [low @ ..CONTINUES, rest @ ..] => (u64::from(*low), rest),
+        [low, high @ ..CONTINUES, rest @ ..] => {
+            (u64::from(low & PAYLOAD) | u64::from(*high) << 7, rest)
+        }
+        _ => return take_long(bytes),
+    };
+    *bytes = rest;
+    Some(unzigzag(value))
+}
+
+fn take_long(bytes: &mut &[u8]) -> Option<i64> {
     let mut value = 0_u64;
     for index in 0..BYTES_MAX {
         let (&byte, rest) = bytes.split_first()?;
@@ -23,13 +37,14 @@ pub(super) fn take_i64(bytes: &mut &[u8]) -> Option<i64> {
         }
         value |= bits << (7 * index);
         if byte & CONTINUES == 0 {
-            return Some((value >> 1).cast_signed() ^ -(value & 1).cast_signed());
+            return Some(unzigzag(value));
         }
     }
     None
 }
 
 /// Takes a signed 32 bit value off the front; one in a longer encoding than needed is accepted, as clients do.
+#[inline(always)]
 pub(super) fn take_i32(bytes: &mut &[u8]) -> Option<i32> {
     i32::try_from(take_i64(bytes)?).ok()
 }
@@ -54,6 +69,10 @@ pub(super) const fn len_i64(value: i64) -> usize {
 
 const fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
+}
+
+const fn unzigzag(value: u64) -> i64 {
+    (value >> 1).cast_signed() ^ -(value & 1).cast_signed()
 }
 
 #[cfg(test)]
