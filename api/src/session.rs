@@ -141,9 +141,14 @@ impl ChunkSink {
     ///
     /// # Panics
     /// If fewer bytes are queued: the shell reported more than it was given.
+    #[inline]
     pub fn consume(&mut self, mut sent: usize) {
         assert!(sent <= self.bytes, "consumed more than was queued");
         self.bytes -= sent;
+        if self.bytes == 0 && self.queue.len() > 1 {
+            // Usually the socket takes a whole response, and its chunks need no counting.
+            return self.queue.clear();
+        }
         while sent > 0 {
             let Some(front) = self.queue.front_mut() else {
                 return;

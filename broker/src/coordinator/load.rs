@@ -64,7 +64,8 @@ impl<G: Guest> Host<G> {
 
     /// Whether [`Self::load`] can go on right now.
     pub fn can_load(&self) -> bool {
-        self.loads.iter().any(|load| !load.is_waiting)
+        // Asked after every input. The test for emptiness is cheaper than setting up the iterator.
+        !self.loads.is_empty() && self.loads.iter().any(|load| !load.is_waiting)
     }
 
     /// Resumes a load after a disk read or a rise of the high watermark.

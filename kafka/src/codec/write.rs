@@ -101,7 +101,6 @@ impl<'a> Writer<'a> {
 
     /// Writes a string, truncated to 15 bits of length in the old encoding. Only messages can be
     /// that long.
-    #[inline]
     pub(crate) fn string(&mut self, text: &str) {
         if self.is_flexible {
             self.length(text.len());

@@ -67,7 +67,6 @@ struct Sums {
 }
 
 impl Sums {
-    #[inline(always)]
     fn forget(&mut self, slot: &Slot) {
         match slot {
             Slot::Working(pending) => self.in_flight -= pending.frame_bytes,

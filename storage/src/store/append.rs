@@ -23,8 +23,12 @@ const EINVAL: i32 = 22;
 impl Store {
     /// Checks a producer's batch against the log's producer table. Changes nothing. A duplicate may not be
     /// durable yet: the broker waits for the high watermark as for the original.
+    #[inline]
     #[must_use]
     pub fn admit(&self, now: Now, id: LogId, info: &BatchInfo) -> Admit {
+        if info.producer.is_none() {
+            return Admit::Fresh;
+        }
         match self.shared.logs.get(&id) {
             Some(log) => log.producers.admit(self.retention.wall_ms(now), info),
             None => Admit::Fresh,
