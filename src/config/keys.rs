@@ -78,7 +78,7 @@ pub(crate) const KEYS: &[Key] = &[
     ),
     key(
         "peer-listen",
-        ValueKind::Address,
+        ValueKind::AddressOrEmpty,
         "",
         None,
         "Address and port for other brokers, opened once this broker invites or joins. The default is the address of the first \

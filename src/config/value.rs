@@ -19,6 +19,8 @@ pub(crate) enum ValueKind {
     Address,
     /// `host:port` to listen on, or `off` or nothing for nowhere.
     AddressOrOff,
+    /// `host:port`, or nothing for a default that depends on other keys.
+    AddressOrEmpty,
     /// `host` or `host:port` that clients can connect to, or nothing.
     Advertised,
     /// Whole number in a range.
@@ -40,7 +42,8 @@ impl ValueKind {
     pub(crate) fn check(self, text: &str) -> Result<(), String> {
         match self {
             Self::Text => Ok(()),
-            Self::Address => check_address(text),
+            Self::AddressOrEmpty if text.is_empty() => Ok(()),
+            Self::Address | Self::AddressOrEmpty => check_address(text),
             Self::AddressOrOff if is_off(text) => Ok(()),
             Self::AddressOrOff => {
                 check_address(text).map_err(|why| format!("{why}; `off` is possible, too"))
@@ -74,7 +77,7 @@ impl ValueKind {
             Self::AddressOrOff if text == "of" || nearest_switch(text) == Some("false") => {
                 "off".to_owned()
             }
-            Self::Address | Self::AddressOrOff | Self::Advertised => {
+            Self::Address | Self::AddressOrOff | Self::AddressOrEmpty | Self::Advertised => {
                 nearest_address(text, example)?
             }
             Self::Switch => nearest_switch(text)?.to_owned(),
@@ -94,6 +97,7 @@ impl ValueKind {
         match self {
             Self::Advertised => "broker-1.example:9092",
             Self::Address => "0.0.0.0:9093",
+            Self::AddressOrEmpty => "0.0.0.0:9393",
             Self::Switch => "true",
             Self::Word(words) => words.first().copied().unwrap_or_default(),
             Self::Text
@@ -109,7 +113,7 @@ impl ValueKind {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Text => "text",
-            Self::Address | Self::Advertised => "host:port",
+            Self::Address | Self::AddressOrEmpty | Self::Advertised => "host:port",
             Self::AddressOrOff => "host:port or off",
             Self::Number(..) => "number",
             Self::Size(..) => "size",

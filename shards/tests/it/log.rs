@@ -216,6 +216,17 @@ struct Ledger {
     control: JoinHandle<()>,
 }
 
+fn register_broker() -> MetadataCommand {
+    MetadataCommand::RegisterBroker {
+        broker: BrokerId::new(1),
+        incarnation: [1; 16],
+        host: "localhost".to_owned(),
+        port: 9092,
+        rack: None,
+        is_clean: true,
+    }
+}
+
 fn create_topic() -> MetadataCommand {
     MetadataCommand::CreateTopics(vec![TopicSpec {
         name: TOPIC.to_owned(),
@@ -228,7 +239,7 @@ fn create_topic() -> MetadataCommand {
 
 impl Ledger {
     fn open(driver: Driver, data_dir: &Path, cores: usize) -> Self {
-        let (solo, image, control) = Solo::start(&[create_topic()]);
+        let (solo, image, control) = Solo::start(&[register_broker(), create_topic()]);
         let core = |_| {
             let image = Arc::clone(&image);
             let birth = move |birth: Birth<'_>| {
