@@ -88,6 +88,24 @@ fn is_below_a_floor(state: &PartitionState, logs: &[ReplicaLog], one: &ReplicaLo
     one.log.end < committed(state, logs)
 }
 
+fn is_lossy(state: &PartitionState, logs: &[ReplicaLog], one: &ReplicaLog) -> bool {
+    one.log.damage == Some(Damage::Lossy) || is_below_a_floor(state, logs, one)
+}
+
+/// Whether a topic in memory has no eligible replica left. A member whose summary proves a loss does not count.
+fn is_memory_lost(
+    image: &Image,
+    tp: TopicPartition,
+    state: &PartitionState,
+    logs: &[ReplicaLog],
+) -> bool {
+    let has_lost = |broker: &BrokerId| {
+        logs.iter()
+            .any(|one| one.broker == *broker && is_lossy(state, logs, one))
+    };
+    state.elr.iter().all(has_lost) && is_in_memory(image, tp, state)
+}
+
 impl Elections {
     /// Opens a ballot for each partition that needs one, and closes the others.
     pub(super) fn scan(&mut self, context: &mut Context) {
@@ -216,8 +234,9 @@ impl Ballot {
             self.repeat_at <= self.opened.after(RETRY_INTERVAL),
             "a repetition asks again before its wait ends"
         );
+        let is_lost = is_memory_lost(&image, tp, state, &self.logs);
         let is_awaited =
-            |broker: &BrokerId| candidates(state).contains(broker) || image.is_fit(*broker, tp);
+            |broker: &BrokerId| is_lost || state.elr.contains(broker) || image.is_fit(*broker, tp);
         let is_complete = state
             .replicas
             .iter()
@@ -230,18 +249,13 @@ impl Ballot {
         self.ticket_min = context.next_ticket();
         self.repeat_at = context.now.after(RETRY_INTERVAL);
         self.opened = context.now;
-        let election = choose(tp, state, &logs);
+        let election = choose(&image, tp, state, &logs);
         debug_assert!(
             election.is_none_or(|one| image.is_active(one.leader)),
             "only an active broker is proposed"
         );
-        let name = || {
-            format!(
-                "{}/{}",
-                image.topic(tp.topic).map_or("", |topic| &topic.name),
-                tp.partition
-            )
-        };
+        let topic = image.topic(tp.topic).map_or("", |topic| &topic.name);
+        let name = || format!("{topic}/{}", tp.partition);
         let note = match election {
             None => Note::NoCompleteLog(name()),
             Some(Election {
@@ -258,7 +272,12 @@ impl Ballot {
     }
 }
 
-fn choose(tp: TopicPartition, state: &PartitionState, logs: &[ReplicaLog]) -> Option<Election> {
+fn choose(
+    image: &Image,
+    tp: TopicPartition,
+    state: &PartitionState,
+    logs: &[ReplicaLog],
+) -> Option<Election> {
     debug_assert!(
         logs.iter().all(|one| one.log.tp == tp),
         "a ballot is about one partition"
@@ -271,15 +290,13 @@ fn choose(tp: TopicPartition, state: &PartitionState, logs: &[ReplicaLog]) -> Op
         !logs.is_empty(),
         "the lack of a complete log is reported only after a comparison"
     );
-    let (best, kind) = if state.elr.is_empty() {
+    let (best, kind) = if is_memory_lost(image, tp, state, logs) {
         (
             longest(state, logs, &state.replicas)?,
             ElectionKind::Unclean,
         )
     } else {
-        let whole = logs.iter().filter(|one| {
-            one.log.damage != Some(Damage::Lossy) && !is_below_a_floor(state, logs, one)
-        });
+        let whole = logs.iter().filter(|one| !is_lossy(state, logs, one));
         let eligible: Vec<_> = whole
             .map(|one| one.broker)
             .filter(|broker| state.elr.contains(broker))
@@ -287,8 +304,8 @@ fn choose(tp: TopicPartition, state: &PartitionState, logs: &[ReplicaLog]) -> Op
         cross_check(state, logs, longest(state, logs, &eligible)?)?
     };
     debug_assert!(
-        kind == ElectionKind::Longer || candidates(state).contains(&best.broker),
-        "only a candidate wins, or a log that contains a candidate's"
+        kind != ElectionKind::Compared || state.elr.contains(&best.broker),
+        "only an eligible replica wins a comparison"
     );
     Some(Election {
         tp,
@@ -332,18 +349,21 @@ fn cross_check<'a>(
     (is_same_epoch || best.log.end == Offset::ZERO).then_some((longer, ElectionKind::Longer))
 }
 
-fn needs_ballot(image: &Image, tp: TopicPartition, state: &PartitionState) -> bool {
-    let is_in_memory = |broker: &BrokerId| {
+fn is_in_memory(image: &Image, tp: TopicPartition, state: &PartitionState) -> bool {
+    state.replicas.iter().all(|broker| {
         image
             .topic(tp.topic)
             .zip(image.broker(*broker))
             .is_some_and(|(topic, broker)| image.is_in_memory(topic, broker))
-    };
+    })
+}
+
+fn needs_ballot(image: &Image, tp: TopicPartition, state: &PartitionState) -> bool {
     state.leader.is_none()
         && candidates(state)
             .iter()
             .any(|broker| image.is_active(*broker))
-        && (!state.elr.is_empty() || state.replicas.iter().all(is_in_memory))
+        && (!state.elr.is_empty() || is_in_memory(image, tp, state))
 }
 
 fn candidates(state: &PartitionState) -> &[BrokerId] {

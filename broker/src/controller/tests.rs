@@ -374,6 +374,27 @@ fn a_topic_in_memory_goes_on_with_the_longest_log_and_a_warning() {
 }
 
 #[test]
+fn a_topic_in_memory_goes_on_once_every_eligible_log_is_provably_short() {
+    let knowing = LogSummary {
+        floor: Offset::new(7),
+        ..log(0, 8)
+    };
+    let mut rig = crash_all(Rig::new(), &[(1, knowing), (3, log(0, 5))]);
+    let change = topic_change(
+        "t",
+        &[("rapidmq.durability", ConfigOp::Set, Some("memory"))],
+    );
+    rig.commit(&MetadataCommand::AlterConfigs(vec![change]));
+    rig.wait(30_000);
+    assert_eq!(rig.roles(), "- - 23", "the absent member may be complete");
+    rig.start(2);
+    rig.node(2).log = log(0, 6);
+    rig.wait(2_000);
+    assert_eq!(rig.roles(), "1 1 -");
+    assert!(rig.has_said(3, &Action::Log(Note::MemoryLost("t/0".to_owned(), b(1)))));
+}
+
+#[test]
 fn a_preferred_election_says_why_a_partition_stays() {
     let mut rig = Rig::new();
     let (outcomes, _) = plan_preferred(
