@@ -113,6 +113,12 @@ impl Store {
         }
     }
 
+    /// The highest log start that was requested. It takes effect when it is durable.
+    #[must_use]
+    pub fn requested_start(&self, id: LogId) -> Option<Offset> {
+        self.shared.logs.get(&id).map(|log| log.log_start_wanted)
+    }
+
     /// Deletes a log, if it exists. Reads and appends fail at once; the files go when the manifest record is durable (I6).
     pub fn delete_log(&mut self, _now: Now, id: LogId) {
         let shared = &mut self.shared;

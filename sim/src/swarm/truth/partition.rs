@@ -80,8 +80,11 @@ pub(in crate::swarm) struct Partition {
     committed_in: LeaderEpoch,
     /// The highest log start of any leader.
     pub(in crate::swarm) start: u64,
+    /// The highest log start that any leader has decided. Its write may complete after the leadership has ended.
+    start_decided: u64,
     changed_at: Instant,
-    leaders: BTreeMap<LeaderEpoch, Address>,
+    /// The process that leads each epoch, and its log end.
+    leaders: BTreeMap<LeaderEpoch, (Address, u64)>,
 }
 
 impl Replica {
@@ -116,6 +119,7 @@ impl Partition {
             committed: Vec::new(),
             committed_in: LeaderEpoch::ZERO,
             start: 0,
+            start_decided: 0,
             changed_at: Instant::ZERO,
             leaders: BTreeMap::new(),
         }
@@ -210,6 +214,10 @@ impl Partition {
         view: &ReplicaView,
         notes: &mut Notes,
     ) {
+        if view.role == Role::Leader {
+            let start = core.store().requested_start(view.log);
+            self.start_decided = self.start_decided.max(start.map_or(0, Offset::get));
+        }
         let replica = &mut self.replicas[at.node];
         let was_cutting =
             std::mem::replace(&mut replica.is_cutting, core.store().is_cutting(view.log));
@@ -305,8 +313,14 @@ impl Partition {
         require("S2 a replica leads without an election", || {
             own.leader == Some(broker_of(at.node))
         })?;
-        let first = *self.leaders.entry(seen.epoch).or_insert(at);
-        require("S2 two processes lead one epoch", || first == at)?;
+        if let Some((last, end)) = self.leaders.insert(seen.epoch, (at, seen.end)) {
+            // A broker outside a cluster keeps its epochs after a clean stop. It must not have lost a single record.
+            let resumes = !image.is_clustered()
+                && last.node == at.node
+                && last.life < at.life
+                && before.unwrap_or(seen).end == end;
+            require("S2 two processes lead one epoch", || last == at || resumes)?;
+        }
         require("S5 a watermark fell within its epoch", || {
             before.is_none_or(|before| {
                 before.epoch != seen.epoch || before.watermark <= seen.watermark
@@ -364,7 +378,7 @@ impl Partition {
         }
         require(
             "S25 a log starts beyond its leader's start or the watermark",
-            || seen.start <= self.start.min(self.committed()),
+            || seen.start <= self.start_decided.min(self.committed()),
         )?;
         require(
             "S6 a replica takes uncommitted records for committed",
