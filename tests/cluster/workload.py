@@ -20,7 +20,7 @@ from history import History, Violation
 
 PARTITIONS = 3
 INTERVAL_MS = 20
-# The default is 30 s or more. A client would wait that long for a silent broker, however fast the cluster replaces it.
+# The default is 20 s or more. A client would wait that long for a silent broker, however fast the cluster replaces it.
 REQUEST_TIMEOUT_MS = 2000
 PATIENCE_SECONDS = 120
 PROGRAMS = {
