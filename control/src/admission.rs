@@ -9,6 +9,7 @@ mod admit;
 mod invite;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use api::Secret;
@@ -111,6 +112,32 @@ impl Admission {
         }
     }
 
+    /// Refuses a start that would send clients and peers on other machines to a loopback address. A join is called back,
+    /// but a restart without its flags is not.
+    pub(crate) fn check_address(&self, image: &Image) -> Result<(), ControlError> {
+        let is_loopback = |address: &String| {
+            let parsed = address.parse::<SocketAddr>();
+            parsed.is_ok_and(|address| address.ip().to_canonical().is_loopback())
+        };
+        let Some((_, own)) = self.own.as_ref().filter(|(_, own)| is_loopback(own)) else {
+            return Ok(());
+        };
+        let id = self.config.broker.broker;
+        let Some(before) = image.peer_address(id) else {
+            return Ok(());
+        };
+        let all = Vec::from_iter(image.broker_ids().filter_map(|one| image.peer_address(one)));
+        if all.len() == 1 || all.iter().any(is_loopback) {
+            return Ok(());
+        }
+        Err(ControlError::Rejected(Rejection::new(
+            format!(
+                "this broker offers the loopback address {own}, but the other brokers know it at {before}"
+            ),
+            "start it with its configuration file (-c FILE) or its --kafka-listen; if all brokers move to one machine, add --peer-advertise localhost",
+        )))
+    }
+
     /// Tells the links which brokers may open data links.
     pub(crate) fn handle_image(&mut self, image: &Image) {
         let members = Vec::from_iter(image.registrations().filter_map(|state| {
@@ -197,8 +224,9 @@ impl Admission {
     }
 }
 
-/// The id of the invitation with this secret, and the hash that the metadata keeps.
-fn digest(secret: &Secret) -> ([u8; 16], Vec<u8>) {
-    let hash = fingerprint(secret.expose());
+/// The id of the invitation with this secret, and the hash that the metadata keeps. It covers the authority's certificate,
+/// so that a new key voids all tokens.
+fn digest(certificate: &[u8], secret: &Secret) -> ([u8; 16], Vec<u8>) {
+    let hash = fingerprint(Secret::new([certificate, secret.expose()].concat()).expose());
     (std::array::from_fn(|at| hash[at]), hash.to_vec())
 }

@@ -258,6 +258,7 @@ impl Service {
             Output::FirstUser => self.make_first_user()?,
             Output::Started(image) => {
                 self.admission.ensure_key(&mut self.node)?;
+                self.admission.check_address(&image)?;
                 self.publish(&image);
                 self.reach(Stage::Started(image));
             }

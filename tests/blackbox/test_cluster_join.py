@@ -1,6 +1,7 @@
 """Brokers join with a token, restart without one, and are refused with a reason and a remedy."""
 
 import base64
+import contextlib
 import json
 import os
 import shutil
@@ -179,6 +180,20 @@ def test_a_loopback_address_is_not_offered_to_another_machine(tmp_path):
         with Node(tmp_path / "first", network, 1, ["--peer-listen", "0.0.0.0:9393"]) as first:
             said = refused(tmp_path / "new", "--join", first.invite(), inside=network.inside)
             assert "offers the loopback address" in said and "--kafka-listen 10.9.0.1:9092" in said
+
+
+def test_a_member_that_restarts_without_its_address_is_refused(tmp_path):
+    with Network() as network:
+        network.add_interface("lan", "10.9.0.1/24")
+        network.address = "10.9.0.1"
+        second = Node(tmp_path / "second", network, 1, ["--insecure"])
+        with Node(tmp_path / "first", network, 1, ["--insecure"]) as first, contextlib.ExitStack() as stack:
+            stack.push(second)
+            second.join(first.invite()).stop()
+            assert "the other brokers know it at 10.9.0.1" in refused(second.data, inside=network.inside)
+            second.listen = "127.0.0.1:0"
+            second.flags += ["--peer-advertise", "localhost"]
+            second.start()
 
 
 def test_an_invitation_fails_while_the_peer_port_is_taken(tmp_path):

@@ -5,6 +5,9 @@
 //! Invariants: only the last step uses the invitation up, so a rejected broker can come back with the same token.
 //! Source: ADR-0038.
 
+#[cfg(test)]
+mod tests;
+
 use std::net::SocketAddr;
 
 use api::error::MetadataError;
@@ -39,7 +42,8 @@ impl Admission {
         (link, from): (LinkId, SocketAddr),
         frame: &[u8],
     ) {
-        let candidate = match authenticate(image, (self.config.clock)().wall, frame) {
+        let cluster = (image, &self.own().0.certificate[..]);
+        let candidate = match authenticate(cluster, (self.config.clock)().wall, frame) {
             Ok(request) => Candidate {
                 link,
                 from,
@@ -71,7 +75,7 @@ impl Admission {
         }
         let request = &candidate.request;
         let command = MembershipCommand::Admit {
-            invitation: digest(&request.secret).0,
+            invitation: digest(&self.own().0.certificate, &request.secret).0,
             now: (self.config.clock)().wall,
             broker: request.broker,
             disk: disk_id(request.claim),
@@ -130,7 +134,11 @@ impl Admission {
     }
 }
 
-fn authenticate(image: &Image, now: Timestamp, frame: &[u8]) -> Result<JoinRequest, Rejection> {
+fn authenticate(
+    (image, certificate): (&Image, &[u8]),
+    now: Timestamp,
+    frame: &[u8],
+) -> Result<JoinRequest, Rejection> {
     let request = JoinRequest::decode(frame).map_err(|error| {
         Rejection::new(
             format!("the cluster cannot read the request: {error}"),
@@ -138,7 +146,7 @@ fn authenticate(image: &Image, now: Timestamp, frame: &[u8]) -> Result<JoinReque
         )
     })?;
     // The time of this comparison depends on hashes only, which reveal nothing of a secret.
-    let (id, hash) = digest(&request.secret);
+    let (id, hash) = digest(certificate, &request.secret);
     if image.membership().secret(&id) != Some(&hash) {
         return Err(explain(JoinRefusal::Unknown));
     }

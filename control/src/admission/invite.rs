@@ -101,7 +101,7 @@ impl Admission {
                 return self.answer(inviter, Err(InviteError::NoListener(error.to_string())));
             }
         };
-        let (id, hash) = digest(&secret);
+        let (id, hash) = digest(&self.own().0.certificate, &secret);
         let command = MembershipCommand::Invite {
             id,
             secret: hash,
