@@ -174,11 +174,11 @@ def r4(home, plan):
     with rapidmq(home) as cluster:
         address = prepare(cluster, MANY)
         for _ in range(plan.rounds):
-            # The end of a catch-up is not known in advance, so both sides consist of short runs.
+            # The end of a catch-up is not known in advance, so both sides consist of equally many short runs.
             rate, reports = catch_up(cluster, plan.mebibytes // 2, lambda: load(address, MANY, 0.5))
             rates.append(rate)
             sides["during a catch-up"].append(p99(reports))
-            sides["in sync"].append(p99([load(address, MANY, 0.5) for _ in range(4)]))
+            sides["in sync"].append(p99([load(address, MANY, 0.5) for _ in reports]))
     compare("R4 p99, us", sides, at_most=2)
     print(f"R4 catch-up under that load, MiB/s: {spread(rates)}", flush=True)
 

@@ -133,6 +133,8 @@ pub struct MetadataView {
     pub brokers: Vec<BrokerEndpoint>,
     /// The other registered brokers.
     pub fenced: Vec<BrokerEndpoint>,
+    /// Those of `fenced` that served until a moment ago.
+    pub leaving: Vec<BrokerEndpoint>,
     /// One entry per topic asked for.
     pub topics: Vec<(TopicKey, Result<TopicView, MetadataError>)>,
 }

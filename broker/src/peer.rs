@@ -12,6 +12,7 @@ pub(crate) mod lineage;
 mod link;
 pub mod message;
 pub(crate) mod pace;
+pub(crate) mod ration;
 
 #[cfg(test)]
 mod tests;

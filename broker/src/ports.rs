@@ -96,6 +96,8 @@ pub enum Notice {
     Lease(Instant),
     /// No controller answers, and another broker knows newer leaders.
     Routes(Arc<Routes>),
+    /// The control link to this process of a broker was reset or refused.
+    Down(BrokerId, BrokerEpoch),
     /// Give a sign of life.  Answer: [`Report::Health`].
     Probe,
     /// Describe logs for an election.  Answer: [`Report::Summaries`].

@@ -11,6 +11,7 @@ mod append;
 mod commit;
 mod confirm;
 mod control;
+mod departures;
 mod directory;
 mod elections;
 mod errands;
@@ -47,7 +48,7 @@ use api::{
     ClusterCommand, ClusterReply, Command, Origin, PartitionCommand, ProducerCommand, Reply, Ticket,
 };
 use model::fatal::Fatal;
-use model::ids::{MetaIndex, ShardId, TopicPartition};
+use model::ids::{BrokerId, MetaIndex, ShardId, TopicPartition};
 use model::meter::table::{CoreMeters, ShardMeters};
 use model::prng::Prng;
 use model::time::{Instant, Now};
@@ -65,6 +66,7 @@ use crate::ports::{CoreMessage, Proposal};
 use crate::quota::Ledger;
 use crate::security::Guard;
 use crate::txn::{TransactionConfig, Transactions};
+use departures::Departures;
 use directory::Directory;
 use errands::Errands;
 use fetch::Retries;
@@ -182,6 +184,10 @@ enum Due {
     PeerTick,
     /// Replication has more to send.
     PeerRound,
+    /// The controller has not fenced a broker whose link broke.
+    Verdict(BrokerId),
+    /// Clients no longer hear of a fenced broker.
+    Unlisting(BrokerId),
     /// The orderly stop begins.
     Stop,
 }
@@ -194,6 +200,7 @@ pub struct Shard {
     image: Arc<Image>,
     /// Leaders that another broker knows, while no controller answers.
     routes: Option<Arc<Routes>>,
+    departures: Departures,
     directory: Directory,
     peers: Peers,
     groups: Host<Groups>,
@@ -259,6 +266,7 @@ impl Shard {
             deadlines: Deadlines::default(),
             retries: Retries::default(),
             routes: None,
+            departures: Departures::default(),
             proposals: Proposals::default(),
             producer_ids: ProducerIds::default(),
             quotas: Rc::new(quotas),
@@ -440,6 +448,8 @@ impl Shard {
                 Due::MarkerHold => self.release_markers(now),
                 Due::PeerTick => self.tick_peers(now),
                 Due::PeerRound => self.begin_peer_round(),
+                Due::Verdict(broker) => self.end_wait(broker),
+                Due::Unlisting(broker) => self.unlist(broker),
                 Due::Stop => self.begin_stop(now),
             }
         }

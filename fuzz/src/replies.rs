@@ -534,6 +534,7 @@ fn view(topics: &TopicFilter, fails: bool) -> MetadataView {
         controller: BrokerId::new(1),
         brokers: vec![endpoint()],
         fenced: Vec::new(),
+        leaving: Vec::new(),
         topics: asked.into_iter().map(described).collect(),
     }
 }

@@ -170,6 +170,9 @@ impl Session {
             .map(|state| state.registered_at)
             && self.down.insert(broker, epoch) != Some(epoch)
         {
+            for shard in self.cores.responsive() {
+                context.act(Action::Notify(shard, Notice::Down(broker, epoch)));
+            }
             self.call(context);
         }
     }

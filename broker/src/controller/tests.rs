@@ -91,6 +91,8 @@ fn two_witnesses_fence_at_once_and_one_does_not() {
     let mut rig = Rig::new();
     rig.tell(3, Event::PeerDown(b(1)));
     assert_eq!(rig.roles(), "1 123 -");
+    let down = Notice::Down(b(1), rig.image.broker(b(1)).unwrap().registered_at);
+    assert!(rig.has_said(3, &Action::Notify(ShardId::new(0), down)));
     rig.tell(2, Event::PeerDown(b(1)));
     assert_eq!(rig.roles(), "2 23 -");
     // The broker is alive after all. The same evidence does not fence it again.

@@ -41,6 +41,7 @@ pub fn metadata_view(image: &Image, config: &BrokerConfig, filter: &TopicFilter)
         controller: image.controller(config.broker),
         brokers,
         fenced,
+        leaving: Vec::new(),
         topics,
     }
 }

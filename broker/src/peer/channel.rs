@@ -37,7 +37,7 @@ const EXCESS_BYTES_PER_TICK: usize = 1_000_000;
 /// Streams of one lane that may wait for the disk. Each reads ahead, and more would push each other out of the cache.
 const READING_MAX: usize = 8;
 
-/// The limits on what a leader sends over one link, in bytes. A single batch may exceed each.
+/// The limits on what a leader sends, in bytes and per link unless noted. A single batch may exceed each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FlowLimits {
     /// Unacknowledged bytes of live traffic, and as many of catch-up.
@@ -46,6 +46,8 @@ pub struct FlowLimits {
     pub shared_window_bytes: usize,
     /// One read of a log. It is also the catch-up of one round, which clients wait for.
     pub read_bytes: usize,
+    /// What the catch-up of all links together gains on the producers while there are any, per second.
+    pub gain_bytes_per_s: u64,
 }
 
 impl Default for FlowLimits {
@@ -54,6 +56,7 @@ impl Default for FlowLimits {
             window_bytes: 8 << 20,
             shared_window_bytes: 1 << 20,
             read_bytes: 256 << 10,
+            gain_bytes_per_s: 64 << 20,
         }
     }
 }
@@ -217,6 +220,8 @@ pub(crate) struct Stream {
     pub(crate) queued: Option<Class>,
     /// The bytes of its present turn.
     pub(crate) turn_bytes: usize,
+    /// Bytes that producers have appended and that no read has made up for. Catch-up sends as many without a charge.
+    pub(crate) owed_bytes: usize,
     in_flight: VecDeque<(Offset, usize, Class)>,
 }
 
@@ -230,18 +235,19 @@ impl Stream {
             told: None,
             queued: None,
             turn_bytes: 0,
+            owed_bytes: 0,
             in_flight: VecDeque::new(),
         }
     }
 
-    /// Takes credit for the records up to an offset.
+    /// Takes credit for the records up to an offset. Returns the bytes by which they gain on the producers.
     pub(crate) fn charge(
         &mut self,
         channel: &mut Channel,
         class: Class,
         upto: Offset,
         bytes: usize,
-    ) {
+    ) -> usize {
         debug_assert!(self.queued == Some(class), "a stream sends in its own lane");
         assert!(upto > self.sent_upto, "a stream moves forward");
         debug_assert!(self.told.is_some(), "the acceptance precedes the records");
@@ -249,6 +255,9 @@ impl Stream {
         self.turn_bytes += bytes;
         self.in_flight.push_back((upto, bytes, class));
         channel.lane(class).in_flight += bytes;
+        let owed = bytes.min(self.owed_bytes);
+        self.owed_bytes -= owed;
+        bytes - owed
     }
 
     /// Returns the credit for the records below an offset.

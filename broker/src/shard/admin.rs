@@ -137,7 +137,7 @@ impl Shard {
             Vec::new()
         };
         if specs.is_empty() {
-            return self.reply_metadata(origin, &filter);
+            return self.describe_after_failover(origin, filter);
         }
         debug_assert!(
             specs.len() <= AUTO_CREATE_MAX,

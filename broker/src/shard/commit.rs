@@ -63,6 +63,7 @@ impl Shard {
     ) -> Result<(), AppendError> {
         self.check_producer(now, log, acks)
             .inspect_err(|_| self.note_refusal(now, info))?;
+        self.note_append(now, log, info.len());
         let Some(gap) = self.gap_behind_refusal(now, log, info) else {
             return Ok(());
         };

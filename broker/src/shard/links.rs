@@ -21,6 +21,7 @@ use crate::metadata::BrokerEpoch;
 use crate::peer::channel::{Channel, SILENCE_TICKS_MAX};
 use crate::peer::message::{Frame, Message, PAYLOAD_BYTES_MAX, Subscribe};
 use crate::peer::pace::TICK;
+use crate::peer::ration::Ration;
 use crate::peer::{Asker, FlowLimits, LinkId, PeerCore, PeerInput, PeerOutput, Severity};
 
 /// Unanswered requests to one core.
@@ -73,6 +74,9 @@ pub(super) struct Peers {
     pub(super) lease: Instant,
     pub(super) confirmations: super::confirm::Confirmations,
     pub(super) flow: FlowLimits,
+    pub(super) ration: Ration,
+    /// The link that last sent catch-up.
+    pub(super) last_rationed: Option<LinkId>,
     pub(super) channels: BTreeMap<LinkId, Channel>,
     pub(super) routes: BTreeMap<PeerCore, Route>,
     /// Subscriptions that wait until the metadata of both ends agrees.
@@ -91,8 +95,8 @@ pub(super) struct Peers {
     /// Producers with a recently refused batch for some partition.
     pub(super) refusals: BTreeMap<(ProducerId, ProducerEpoch), Refusal>,
     lost_asks: Vec<u64>,
-    /// The timer that asks for another round.
-    next_round: Option<TimerId>,
+    /// The timer that asks for another round, and its time.
+    next_round: Option<(TimerId, Instant)>,
 }
 
 impl Shard {
@@ -106,6 +110,7 @@ impl Shard {
             .min(flow.shared_window_bytes)
             .min(flow.read_bytes);
         assert!(least > 0, "records can flow");
+        assert!(flow.gain_bytes_per_s > 0, "a catch-up ends");
         self.peers.flow = flow;
     }
 
@@ -421,7 +426,7 @@ impl Shard {
         self.start_elected(now);
         self.react(now);
         self.release_confirmed(now);
-        let has_more = self.push_records(now);
+        let more_at = self.push_records(now);
         self.send_acks();
         self.send_requests();
         for (link, channel) in &mut self.peers.channels {
@@ -431,8 +436,12 @@ impl Shard {
                     .push_back(Output::Peer(PeerOutput::Send { link, chunks }));
             }
         }
-        if has_more && self.peers.next_round.is_none() {
-            self.peers.next_round = Some(self.deadlines.insert(now.instant, Due::PeerRound));
+        if let Some(at) = more_at {
+            if let Some((later, _)) = self.peers.next_round.take_if(|(_, due)| *due > at) {
+                self.deadlines.cancel(later);
+            }
+            let timer = || (self.deadlines.insert(at, Due::PeerRound), at);
+            self.peers.next_round.get_or_insert_with(timer);
         }
     }
 

@@ -7,7 +7,7 @@
 
 use model::ids::BrokerId;
 use model::offset::Offset;
-use model::time::Now;
+use model::time::{Instant, Now};
 use smallvec::SmallVec;
 use storage::{LogId, ReplicaRead};
 
@@ -20,10 +20,20 @@ use crate::peer::pace::Sending;
 /// Reads in one turn of a stream that catches up. A long turn uses what the store has read ahead.
 const CATCH_UP_TURN_READS: usize = 32;
 
-/// Catch-up gets this multiple of the live traffic on top of its own share, so that it ends under any load.
+/// A round and a window of catch-up grow by this multiple of the live traffic, so that they never hold it below the producers' rate.
 const CATCH_UP_LEAD: usize = 2;
 
 impl Shard {
+    /// Notes a client's batch, which makes catch-up step back.
+    pub(super) fn note_append(&mut self, now: Now, log: LogId, bytes: usize) {
+        debug_assert!(self.peers.is_active, "a single broker has no catch-up");
+        self.peers.ration.note_append(now.instant);
+        let replicated = self.directory.replicated_mut(log);
+        for stream in replicated.into_iter().flat_map(|one| &mut one.streams) {
+            stream.owed_bytes = stream.owed_bytes.saturating_add(bytes);
+        }
+    }
+
     /// Queues the streams of a partition that have records to send.
     pub(super) fn queue_streams(&mut self, log: LogId, log_end: Offset) {
         let Some(replicated) = self.directory.replicated_mut(log) else {
@@ -43,7 +53,11 @@ impl Shard {
                 && let Some(channel) = self.peers.channels.get_mut(&stream.link)
             {
                 stream.turn_bytes = 0;
-                channel.lane(class).ready.push_back(stream.id);
+                match class {
+                    Class::Live => channel.live.ready.push_back(stream.id),
+                    // A follower that has reached the log end stays there, and can join while others copy their backlog.
+                    Class::CatchUp => channel.catch_up.ready.push_front(stream.id),
+                }
             }
         }
     }
@@ -64,8 +78,8 @@ impl Shard {
         }
     }
 
-    /// Fills the frames of this round. Returns whether another round could send more.
-    pub(super) fn push_records(&mut self, now: Now) -> bool {
+    /// Fills the frames of this round. Returns when another round could send more.
+    pub(super) fn push_records(&mut self, now: Now) -> Option<Instant> {
         let flow = self.peers.flow;
         let has_work = |channel: &Channel| {
             !(channel.live.ready.is_empty() && channel.catch_up.ready.is_empty())
@@ -75,19 +89,31 @@ impl Shard {
             .channels
             .iter()
             .filter(|(_, channel)| has_work(channel));
-        let links: SmallVec<[LinkId; 16]> = busy.map(|(link, _)| *link).collect();
+        let mut links: SmallVec<[LinkId; 16]> = busy.map(|(link, _)| *link).collect();
         let mut live_bytes = 0;
         for link in &links {
             live_bytes += self.push_lane(now, *link, Class::Live, flow.window_bytes);
         }
         let budget = flow.read_bytes + CATCH_UP_LEAD * live_bytes;
-        for link in &links {
-            self.push_lane(now, *link, Class::CatchUp, budget);
+        // The links share one ration, so they take turns at being first.
+        let served = links.partition_point(|link| Some(*link) <= self.peers.last_rationed);
+        links.rotate_left(served);
+        for link in links {
+            if self.push_lane(now, link, Class::CatchUp, budget) > 0 {
+                self.peers.last_rationed = Some(link);
+            }
         }
-        let mut channels = self.peers.channels.values();
-        channels.any(|channel| {
-            self.can_send(channel, Class::Live) || self.can_send(channel, Class::CatchUp)
-        })
+        let is_ready = |class| {
+            self.peers
+                .channels
+                .values()
+                .any(|one| self.can_send(one, class))
+        };
+        let catch_up_at =
+            || is_ready(Class::CatchUp).then(|| self.peers.ration.opens_at().max(now.instant));
+        is_ready(Class::Live)
+            .then_some(now.instant)
+            .or_else(catch_up_at)
     }
 
     fn can_send(&self, channel: &Channel, class: Class) -> bool {
@@ -116,6 +142,7 @@ impl Shard {
         let mut sent = 0;
         // A read returns a little less than it may, and the remainder is not worth another.
         while sent <= budget.saturating_sub(self.peers.flow.read_bytes / 2)
+            && (class == Class::Live || self.peers.ration.opens_at() <= now.instant)
             && self
                 .peers
                 .channels
@@ -167,7 +194,11 @@ impl Shard {
             "the credit matches the records"
         );
         channel.outbox.push_append(id, (from, high), &records);
-        stream.charge(channel, class, upto, bytes);
+        let gained = stream.charge(channel, class, upto, bytes);
+        if class == Class::CatchUp {
+            let rate = self.peers.flow.gain_bytes_per_s;
+            self.peers.ration.charge(now.instant, gained, rate);
+        }
         if let Some(told) = &mut stream.told {
             debug_assert!(told.stored <= high, "the watermark only rises");
             told.stored = high;
@@ -177,7 +208,8 @@ impl Shard {
             lane.mark_busy();
         }
         if !has_more {
-            stream.queued = None;
+            // Duplicates and refused batches were counted too.
+            (stream.queued, stream.owed_bytes) = (None, 0);
         } else if class == Class::CatchUp && stream.turn_bytes < CATCH_UP_TURN_READS * read_bytes {
             lane.ready.push_front(id);
         } else {

@@ -89,6 +89,7 @@ impl Shard {
             }
         }
         self.sync_partitions(now, &partitions);
+        self.note_departures(now, &old);
         if was_registered != self.is_registered() {
             self.sync_topics(now);
         }

@@ -78,6 +78,7 @@ impl Shard {
             }
             Notice::Answer { id, answer } => self.handle_session_answer(now, id, *answer),
             Notice::Routes(routes) => self.routes = Some(routes),
+            Notice::Down(broker, epoch) => self.suspect(now, broker, epoch),
             Notice::Probe => {
                 let reports = &self.peers.reports;
                 self.report(Report::Health(CoreHealth {
@@ -227,7 +228,7 @@ impl Shard {
         let record = self
             .image
             .partition(tp)
-            .filter(|record| !record.is_unreplicated())?;
+            .filter(|record| !record.is_unreplicated() || !record.holed.is_empty())?;
         let is_holed = self.store.summary(log)?.health.is_holed;
         if is_holed != record.holed.contains(&self.config.broker.broker) && self.is_registered() {
             let change = if is_holed {

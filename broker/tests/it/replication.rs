@@ -6,15 +6,19 @@
 //! Source: docs/design/replication.md#what-clients-see.
 
 use api::error::{AppendError, PartitionError, ReadError};
+use api::metadata::TopicFilter;
 use api::partition::{Acks, Append, DeleteRecords, Isolation, ListOffset, OffsetQuery};
-use api::{PartitionCommand, PartitionReply, Ticket};
-use broker::metadata::{Election, ElectionKind, MetadataCommand, ReplicaCommand, Standing};
+use api::{PartitionCommand, PartitionReply, Reply, Ticket, TopicCommand, TopicReply};
+use broker::metadata::{
+    Election, ElectionKind, MetadataCommand, PartitionChange, PartitionRequest, ReplicaCommand,
+    Standing,
+};
 use broker::peer::{FlowLimits, PeerInput, Role};
 use broker::ports::{Notice, Report};
 use broker::{CoreMessage, Input};
 use bytes::{Bytes, BytesMut};
 use model::batch::{BatchBuilder, BatchInfo, NewRecord};
-use model::ids::PartitionId;
+use model::ids::{BrokerId, PartitionId};
 use model::offset::Offset;
 use model::time::Instant;
 
@@ -30,6 +34,7 @@ const TIGHT: FlowLimits = FlowLimits {
     window_bytes: 20_000,
     shared_window_bytes: 10_000,
     read_bytes: 10_000,
+    gain_bytes_per_s: u64::MAX,
 };
 
 impl Trio {
@@ -596,6 +601,108 @@ fn catch_up_from_disk_leaves_credit_for_live_records() {
     );
 }
 
+/// Node 0 has a backlog of 40 batches of 100 kB for two new followers. Catch-up may gain ten batches a second.
+fn with_backlog() -> Trio {
+    let mut trio = Trio::with(&[&[0], ALL], &[]);
+    trio.nodes[0].shard.limit_flow(FlowLimits {
+        read_bytes: 10_000,
+        gain_bytes_per_s: 1_000_000,
+        ..FlowLimits::default()
+    });
+    trio.fill_beyond_the_cache();
+    trio.decide(ReplicaCommand::Grow(vec![(TP, id(1))]));
+    trio.decide(ReplicaCommand::Grow(vec![(TP, id(2))]));
+    trio
+}
+
+#[test]
+fn followers_share_a_ration_while_clients_write_and_copy_freely_afterwards() {
+    let mut trio = with_backlog();
+    for _ in 0..20 {
+        trio.produce_to(1);
+        trio.pass(100);
+    }
+    let [_, first, second] = trio.ends();
+    assert!((18..=21).contains(&(first + second)), "{first} {second}");
+    assert!(first.abs_diff(second) <= 1, "{first} {second}");
+    trio.pass(300);
+    assert_eq!(trio.ends(), [40; 3]);
+}
+
+#[test]
+fn catch_up_gains_on_producers_that_write_more_than_its_ration() {
+    let mut trio = with_backlog();
+    for _ in 0..100 {
+        for _ in 0..2 {
+            trio.produce(0, Acks::Leader, large_batch(WALL_MS, 100_000));
+        }
+        trio.pass(100);
+    }
+    assert_eq!(trio.ends(), [240; 3]);
+}
+
+fn describe(trio: &mut Trio) -> Ticket {
+    let (topics, auto_create) = (TopicFilter::All, false);
+    trio.send(
+        1,
+        TopicCommand::Describe {
+            topics,
+            auto_create,
+        },
+    )
+}
+
+/// The leader of the partition, and the brokers that are leaving.
+fn described(trio: &mut Trio, ticket: Ticket) -> Option<(Option<BrokerId>, Vec<BrokerId>)> {
+    let Reply::Topic(TopicReply::Described(view)) = trio.reply(ticket)? else {
+        panic!("the reply is no description");
+    };
+    let leader = view.topics[0].1.as_ref().unwrap().partitions[0].leader;
+    Some((leader, view.leaving.iter().map(|one| one.id).collect()))
+}
+
+#[test]
+fn metadata_waits_for_the_successor_of_a_dead_leader_and_lists_that_for_two_more_seconds() {
+    let mut trio = Trio::new();
+    trio.notify(1, Notice::Down(id(0), trio.epoch(0)));
+    let ticket = describe(&mut trio);
+    assert_eq!(described(&mut trio, ticket), None);
+    trio.lose(0);
+    assert_eq!(
+        described(&mut trio, ticket),
+        Some((Some(id(1)), vec![id(0)]))
+    );
+    for (millis, leaving) in [(1_900, vec![id(0)]), (100, vec![])] {
+        trio.pass(millis);
+        let ticket = describe(&mut trio);
+        assert_eq!(described(&mut trio, ticket), Some((Some(id(1)), leaving)));
+    }
+}
+
+#[test]
+fn false_suspicion_delays_metadata_once_and_for_half_a_second() {
+    let mut trio = Trio::new();
+    let unchanged = Some((Some(id(0)), vec![]));
+    trio.notify(1, Notice::Down(id(0), trio.epoch(0)));
+    let ticket = describe(&mut trio);
+    trio.pass(400);
+    assert_eq!(described(&mut trio, ticket), None);
+    trio.pass(100);
+    assert_eq!(described(&mut trio, ticket), unchanged);
+    trio.notify(1, Notice::Down(id(0), trio.epoch(0)));
+    let ticket = describe(&mut trio);
+    assert_eq!(described(&mut trio, ticket), unchanged);
+}
+
+#[test]
+fn stop_answers_metadata_that_waits_for_a_failover() {
+    let mut trio = Trio::new();
+    trio.notify(1, Notice::Down(id(0), trio.epoch(0)));
+    let ticket = describe(&mut trio);
+    trio.feed(1, Input::Control(CoreMessage::Shutdown));
+    assert_eq!(described(&mut trio, ticket), Some((Some(id(0)), vec![])));
+}
+
 #[test]
 fn malformed_frame_closes_its_link_and_replication_resumes() {
     let mut trio = Trio::new();
@@ -651,6 +758,25 @@ fn hole_is_copied_only_if_no_member_is_intact() {
         );
         assert!(trio.isr().contains(&2), "{:?}", trio.lines);
     }
+}
+
+#[test]
+fn sole_replica_without_a_hole_clears_its_flag() {
+    let mut trio = Trio::with(&[&[0], ALL], &[]);
+    let (tp, partition_epoch) = (TP, trio.record().partition_epoch);
+    let change = PartitionChange::Holed;
+    trio.decide(ReplicaCommand::Alter {
+        broker: id(0),
+        epoch: trio.epoch(0),
+        requests: vec![PartitionRequest {
+            tp,
+            partition_epoch,
+            change,
+        }],
+    });
+    assert_eq!(trio.record().holed, [id(0)]);
+    trio.pass(1_000);
+    assert_eq!(trio.record().holed, []);
 }
 
 #[test]

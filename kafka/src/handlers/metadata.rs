@@ -111,10 +111,13 @@ fn respond(
     view: MetadataView,
 ) -> Result<Response, SessionError> {
     let config = call.config;
-    let live = view.brokers.len();
+    // librdkafka forgets the new leader of a partition if the old one vanishes in the same response, and asks again a second
+    // later. So a broker leaves the list after its partitions have left it.
+    let live = view.brokers.len() + view.leaving.len();
     let brokers = view
         .brokers
         .into_iter()
+        .chain(view.leaving)
         .filter_map(|broker| config.reachable(broker))
         .map(|broker| {
             build!(MetadataResponseBroker {

@@ -258,6 +258,7 @@ fn many_topics() -> Reply {
         controller: BrokerId::new(1),
         brokers: Vec::new(),
         fenced: Vec::new(),
+        leaving: Vec::new(),
         topics: (0..8_000).map(topic).collect(),
     }))
 }

@@ -55,6 +55,7 @@ fn a_topic_named_again_is_described_once() {
             controller: BrokerId::new(1),
             brokers: Vec::new(),
             fenced: Vec::new(),
+            leaving: Vec::new(),
             topics: vec![unknown(name("a")), unknown(name("b"))],
         }))
     });

@@ -45,6 +45,7 @@ pub(super) fn view(topics: Vec<(TopicKey, Result<TopicView, MetadataError>)>) ->
         controller: BrokerId::new(1),
         brokers: vec![endpoint()],
         fenced: Vec::new(),
+        leaving: Vec::new(),
         topics,
     }))
 }
@@ -513,5 +514,24 @@ fn another_broker_is_named_by_its_listener_of_the_same_name() {
             partition.error_code
         ),
         (0, -1, 72)
+    );
+}
+
+#[test]
+fn metadata_lists_a_broker_that_is_leaving_and_no_other_fenced_one() {
+    let other = |id| BrokerEndpoint {
+        id: BrokerId::new(id),
+        ..endpoint()
+    };
+    let mut reply = view(Vec::new());
+    if let Reply::Topic(TopicReply::Described(view)) = &mut reply {
+        (view.fenced, view.leaving) = (vec![other(2), other(3)], vec![other(3)]);
+    }
+    let response =
+        Conversation::with(KafkaConfig::default())
+            .round(&MetadataRequest::default(), 12, |_| reply);
+    assert_eq!(
+        Vec::from_iter(response.brokers.iter().map(|one| one.node_id)),
+        [1, 3]
     );
 }

@@ -567,6 +567,7 @@ fn names() -> Reply {
         controller: BrokerId::new(1),
         brokers: Vec::new(),
         fenced: Vec::new(),
+        leaving: Vec::new(),
         topics: vec![
             (name("gone"), Err(api::error::MetadataError::UnknownTopic)),
             (name("t"), Ok(topic)),

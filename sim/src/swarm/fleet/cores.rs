@@ -64,6 +64,7 @@ impl Fleet {
                     window_bytes: 4 << 10,
                     shared_window_bytes: 2 << 10,
                     read_bytes: 1 << 10,
+                    gain_bytes_per_s: 256 << 10,
                 });
             }
             process.cores.push(Core {
