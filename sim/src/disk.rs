@@ -12,7 +12,7 @@ use bytes::Bytes;
 use model::ids::ShardId;
 use model::prng::Prng;
 use storage::disk::{Disk, MemoryDisk};
-use storage::io::MemoryIo;
+use storage::io::{AMPLE_BYTES, MemoryIo};
 use storage::{FileOp, Io, IoId, IoOutcome};
 
 /// Completed writes that a lying disk loses in a crash.
@@ -26,6 +26,8 @@ pub struct SimDisk {
     writes: u64,
     /// The data that the newest completed writes replaced, oldest first, if this disk lies.
     undo: Option<VecDeque<(String, u64, Vec<u8>)>>,
+    /// The bytes that the broker's files may take, while something else fills the disk.
+    capacity: Option<u64>,
 }
 
 /// The open files of one core and its operations in flight.
@@ -51,6 +53,20 @@ impl SimDisk {
         if let Some(undo) = &mut self.undo {
             undo.drain(..undo.len().saturating_sub(writes));
         }
+    }
+
+    /// Lets something else take all but `room` bytes of the free space, or give it back.
+    pub(crate) fn fill(&mut self, room: Option<u64>) {
+        self.capacity = room.map(|room| self.used() + room);
+    }
+
+    /// The free bytes, while the disk is filled.
+    pub(crate) fn room(&self) -> Option<u64> {
+        Some(self.capacity?.saturating_sub(self.used()))
+    }
+
+    fn used(&self) -> u64 {
+        self.durable.files().iter().map(|(_, len)| len).sum()
     }
 
     /// The path and the bytes of a write in flight.
@@ -97,7 +113,14 @@ impl SimDisk {
                 }
             }
         }
-        Some(core.io.perform(&mut self.durable, io).1)
+        core.io.capacity = self.capacity.unwrap_or(AMPLE_BYTES);
+        Some(match core.io.perform(&mut self.durable, io).1 {
+            IoOutcome::Space { free, .. } => IoOutcome::Space {
+                free,
+                total: AMPLE_BYTES,
+            },
+            outcome => outcome,
+        })
     }
 
     /// Power fails: decides the fate of every operation in flight.

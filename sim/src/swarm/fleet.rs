@@ -77,6 +77,7 @@ pub(super) struct Machine {
     slow_until: Instant,
     stalled_until: Instant,
     logs_stalled_until: Instant,
+    full_until: Instant,
     wall_offset_ms: i64,
 }
 
@@ -92,6 +93,8 @@ pub(super) struct Process {
     clock: Clock,
     /// The fault that will end the process, and how long the machine then stays down, ms.
     doom: Option<(Fault, u64)>,
+    /// Whether a data core has found no room, so that even an orderly stop may lose what is only in memory.
+    has_lacked_room: bool,
 }
 
 #[derive(Default)]
@@ -411,6 +414,15 @@ impl Fleet {
         let disk = self.machines[other].disk_id;
         self.process(at)
             .is_some_and(|process| registered_disk(process.node.image(), other) == Some(disk))
+    }
+
+    /// The disk of a node, with the space that is free now.
+    fn disk(&mut self, node: usize) -> &mut SimDisk {
+        let machine = &mut self.machines[node];
+        if machine.full_until <= self.net.now() {
+            machine.disk.fill(None);
+        }
+        &mut machine.disk
     }
 
     /// When a disk operation that starts now ends.

@@ -294,6 +294,7 @@ impl Network for Port<'_> {
             14 => Some(Rare::CoordinatorLoading),
             19 => Some(Rare::NotEnoughReplicas),
             20 => Some(Rare::NotEnoughAfterAppend),
+            56 => Some(Rare::StorageError),
             78 => Some(Rare::OffsetNotAvailable),
             _ => None,
         });

@@ -93,6 +93,13 @@ listed! {
         CleanStart,
         /// A failed write ended a process.
         DiskFailed,
+/// A data core found no room for a file.
+NoRoomForLogs,
+/// The control core found no room for a file.
+NoRoomForRaft,
+
+/// A client got KAFKA_STORAGE_ERROR.
+StorageError,
         /// A topic was deleted.
         TopicDeleted,
         /// A client got NOT_ENOUGH_REPLICAS.

@@ -37,6 +37,8 @@ listed! {
         StallLogs,
         /// The next write fails.
         WriteError,
+/// Something else takes all or nearly all free space, and gives it back later.
+FillDisk,
         /// The node loses its disk and joins again.
         Wipe,
         /// Bits flip, or blocks become unreadable.
@@ -150,6 +152,10 @@ const MOTIFS: &[&str] = &[
     "+100 Kill Follower 2500, +2000 DeleteRecords Any 0, Cut+0 Kill Any 100",
     // Only a replica outside the ELR is left.
     "+100 Stop Any 900, +300 Stop Any 2500, +300 Stop Any 2500, +900 ElectUnclean All 0",
+    // A node returns to a full disk, and must cut its log.
+    "+200 CutData Leader 200, +20 FillDisk Leader 4000, +0 Kill Leader 200",
+    // No node has room when the leader changes.
+    "+200 FillDisk All 4000, +300 Kill Leader 300, +1000 Stop Follower 300",
 ];
 
 /// The states that a random step may wait for.

@@ -9,13 +9,18 @@ use broker::CoreMessage;
 use broker::ports::Notice;
 use bytes::Bytes;
 use cluster::frame::Frame;
-use cluster::{Ending, Input, Lane, Output, Written};
-use model::fatal::Fatal;
+use cluster::{Ending, Input, Lane, Output, StartError, Written};
+use model::fatal::{Fatal, Reason};
 use model::time::{Instant, Now};
+use raft_host::Write;
 
 use super::{Fleet, Process};
 use crate::swarm::net::{Address, CONTROL, Event, Mail, Packet, Socket, node_of};
 use crate::swarm::notes::{Detail, Rare};
+use crate::swarm::plan::Fault;
+
+/// The pause of a supervisor after a failed start.
+const RESTART_MS: u64 = 500;
 
 impl Fleet {
     /// Returns when the next round is due.
@@ -68,8 +73,22 @@ impl Fleet {
             return;
         };
         let writes = std::mem::take(&mut process.writes[lane as usize]);
-        self.machines[at.node].raft.exec_all(&writes);
-        self.deliver(at, Mail::Node(Input::Written(lane, Written::All)));
+        let room = self.disk(at.node).room().unwrap_or(u64::MAX);
+        let done = writes
+            .iter()
+            .take_while(|write| new_bytes(write) <= room)
+            .count();
+        self.machines[at.node].raft.exec_all(&writes[..done]);
+        let written = if done == writes.len() {
+            Written::All
+        } else {
+            self.notes.reach(Rare::NoRoomForRaft, at.node);
+            Written::NoRoom {
+                done,
+                cause: "the disk is full".to_owned(),
+            }
+        };
+        self.deliver(at, Mail::Node(Input::Written(lane, written)));
     }
 
     fn obey_node(
@@ -98,6 +117,10 @@ impl Fleet {
                 self.post(process, [at, at], Mail::Node(Input::Attached));
             }
             Output::Serving => process.is_serving = true,
+            Output::StartFailed(StartError::NoRoom(cause)) => {
+                process.doom = Some((Fault::FillDisk, RESTART_MS));
+                return Err(Fatal::new(Reason::RaftStorageFailed, cause));
+            }
             Output::StartFailed(error) => self
                 .notes
                 .fail("L a node cannot start", format_args!("{at}: {error:?}")),
@@ -164,5 +187,14 @@ impl Fleet {
                 self.notes.fail(property, format_args!("{vote:?}"));
             }
         }
+    }
+}
+
+/// The free space that a write needs. Files are preallocated.
+fn new_bytes(write: &Write) -> u64 {
+    match write {
+        Write::Create { len, .. } => *len,
+        Write::Replace { bytes, .. } => bytes.len() as u64,
+        Write::WriteAt { .. } | Write::Remove { .. } => 0,
     }
 }

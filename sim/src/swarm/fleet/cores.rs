@@ -132,8 +132,14 @@ impl Fleet {
                     partition.replicas[at.node].observe_durable(offsets);
                 }
             }
-            self.machines[at.node].disk.complete(at.shard(), id)
+            self.disk(at.node).complete(at.shard(), id)
         };
+        if let (Some(IoOutcome::Failed(IoError::NoSpace)), Some(process)) =
+            (&outcome, self.process(at))
+        {
+            process.has_lacked_room = true;
+            self.notes.reach(Rare::NoRoomForLogs, at.node);
+        }
         if let Some(outcome) = outcome {
             self.deliver(at, Mail::Shard(Input::Io { id, outcome }));
         }

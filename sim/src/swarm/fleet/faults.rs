@@ -48,6 +48,14 @@ impl Fleet {
             Fault::SlowDisk => self.machines[node].slow_until = until,
             Fault::StallDisk => self.machines[node].stalled_until = stall_end,
             Fault::StallLogs => self.machines[node].logs_stalled_until = stall_end,
+            Fault::FillDisk => {
+                let room = pick(
+                    &mut self.net.prng,
+                    &[0, 0, 0, 100 << 10, 300 << 10, 16 << 20],
+                );
+                self.machines[node].disk.fill(Some(room));
+                self.machines[node].full_until = until;
+            }
             Fault::Wipe | Fault::Rot | Fault::Lie | Fault::Rollback => {
                 let victim = self.damaged_nodes().next().unwrap_or(node);
                 self.damage(fault, victim, lasts_ms);
@@ -97,6 +105,7 @@ impl Fleet {
                 machine.slow_until,
                 machine.stalled_until,
                 machine.logs_stalled_until,
+                machine.full_until,
             ) = Default::default();
             let Some(process) = &mut machine.process else {
                 self.start_in(node, 0);

@@ -169,6 +169,7 @@ impl Fleet {
             writes: Default::default(),
             clock,
             doom: None,
+            has_lacked_room: false,
         })
     }
 
@@ -248,6 +249,7 @@ impl Fleet {
                 self.notes.reach(Rare::DiskFailed, at.node);
                 self.end(at.node, Exit::Killed, down_ms);
             }
+            Some((Fault::FillDisk, down_ms)) => self.end(at.node, Exit::Killed, down_ms),
             _ => self.notes.fail(
                 &format!("L a process ends with {:?}", fatal.reason),
                 format_args!("{at}: {fatal}"),
@@ -278,7 +280,7 @@ impl Fleet {
         }
         if machine.has_rot {
             self.truth.excuse(node, |_| true);
-        } else if exit != Exit::Orderly {
+        } else if exit != Exit::Orderly || process.has_lacked_room {
             self.truth.excuse(node, Partition::is_volatile);
         }
         if self
