@@ -6,6 +6,8 @@
 //! happen, not happen, or (a write, or the creation of a file) happen in part, sector by sector.
 //! Source: docs/design/storage.md#device-contract, docs/design/testing.md#simulation.
 
+mod defect;
+
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
@@ -14,6 +16,8 @@ use model::prng::Prng;
 use storage::disk::{Disk, MemoryDisk};
 use storage::io::{AMPLE_BYTES, MemoryIo};
 use storage::{FileOp, Io, IoId, IoOutcome};
+
+pub(crate) use defect::Defect;
 
 /// Completed writes that a lying disk loses in a crash.
 const LIES: usize = 12;

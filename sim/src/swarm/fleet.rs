@@ -7,6 +7,7 @@
 
 mod control;
 mod cores;
+mod damage;
 mod faults;
 mod life;
 
@@ -32,7 +33,7 @@ use super::net::{
 use super::notes::Notes;
 use super::plan::{Fault, Plan, pick};
 use super::truth::Truth;
-use crate::disk::SimDisk;
+use crate::disk::{Defect, SimDisk};
 use crate::served::Stimulus;
 
 /// The time after which the real shell gives a dial up.
@@ -66,6 +67,8 @@ pub(super) struct Machine {
     pub(super) has_rot: bool,
     /// Whether the disk was damaged after the last start.
     was_damaged: bool,
+    /// The mistake that the disk is about to make.
+    defect: Option<Defect>,
     /// The voters as its newest process knew them; empty during a joint change.
     voters: Vec<u64>,
     /// When the last disk operation in flight ends.

@@ -93,6 +93,14 @@ listed! {
         CleanStart,
         /// A failed write ended a process.
         DiskFailed,
+/// A disk lost a write while its process went on.
+WriteLost,
+/// A write landed in another place.
+WriteMisdirected,
+/// A read returned the bytes of another place.
+ReadMisdirected,
+/// A power cut turned a sector of a write into garbage.
+WriteShorn,
 /// A data core found no room for a file.
 NoRoomForLogs,
 /// The control core found no room for a file.

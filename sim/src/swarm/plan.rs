@@ -46,7 +46,13 @@ FillDisk,
         /// A power cut takes back writes that were reported durable.
         Lie,
         /// The logs return to their state at the previous start.
-        Rollback,
+Rollback,
+/// Some of the next writes are reported durable and never happen.
+LoseWrite,
+/// Some of the next writes land in another place.
+MisdirectWrite,
+/// Some of the next reads return the bytes of another place.
+MisdirectRead,
         /// Some connections are reset.
         Reset,
         /// Nothing passes between the node and other nodes.
@@ -139,6 +145,8 @@ const MOTIFS: &[&str] = &[
     // The last replica in sync loses its tail (KIP-966).
     "+100 CutData Leader 600, +0 Kill Follower 900, +300 Kill Followers 900, +100 Lie Leader 100",
     "+200 Lie Any 100, +0 PowerCut All 200",
+    // A leader with a cold cache reads from the wrong place.
+    "+800 MisdirectRead Leader 0, +0 Stop Leader 50, Registered+300 Elect Actor 0",
     // The minimum changes while the ELR has members.
     "+100 MinIsr Any 0, +100 Kill Follower 1500, +200 MinIsr Any 0, +100 Stop Follower 900, +200 MinIsr Any 0",
     // A crash or an election meets a truncation.

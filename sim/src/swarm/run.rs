@@ -27,7 +27,15 @@ const AIM_MS: u64 = 2_000;
 pub(super) const CALM: Pace = Pace::Every(700_000);
 const BURST: Pace = Pace::Every(4_000);
 const BURST_MS: u64 = 5;
-const DAMAGE: [Fault; 4] = [Fault::Wipe, Fault::Rot, Fault::Lie, Fault::Rollback];
+const DAMAGE: &[Fault] = &[
+    Fault::Wipe,
+    Fault::Rot,
+    Fault::Lie,
+    Fault::Rollback,
+    Fault::LoseWrite,
+    Fault::MisdirectWrite,
+    Fault::MisdirectRead,
+];
 
 pub(super) struct Run {
     pub(super) fleet: Fleet,
@@ -181,7 +189,7 @@ impl Run {
         match step.fault {
             Fault::MinIsr => {
                 // With a minimum of one, a damaged disk may hold the only copy.
-                let count = (1 + prng.below(3)).max(1 + u64::from(self.plan.has(&DAMAGE)));
+                let count = (1 + prng.below(3)).max(1 + u64::from(self.plan.has(DAMAGE)));
                 let any = pick(prng, &self.topics);
                 let topic = pick(prng, &[TICKS, any]);
                 self.order(Chore::MinIsr(topic, count));

@@ -132,7 +132,8 @@ impl Fleet {
                     partition.replicas[at.node].observe_durable(offsets);
                 }
             }
-            self.disk(at.node).complete(at.shard(), id)
+            self.try_botch(at, id)
+                .or_else(|| self.disk(at.node).complete(at.shard(), id))
         };
         if let (Some(IoOutcome::Failed(IoError::NoSpace)), Some(process)) =
             (&outcome, self.process(at))

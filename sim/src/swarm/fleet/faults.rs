@@ -1,8 +1,8 @@
-//! The effect of each fault on a machine, and the fault atlas.
+//! The effect of each fault on a machine.
 //!
-//! Owns: the rule that says when a disk may be damaged.
-//! Never: damages a second disk before the cluster has recovered from the first.
-//! Invariants: every committed record keeps an intact copy in the ISR or the ELR, and the quorum keeps its majority.
+//! Owns: the start and the end of faults.
+//! Never: damages a disk without the fault atlas.
+//! Invariants: after healing, only damage remains.
 //! Source: docs/design/testing.md#faults.
 
 use std::time::Duration;
@@ -56,10 +56,13 @@ impl Fleet {
                 self.machines[node].disk.fill(Some(room));
                 self.machines[node].full_until = until;
             }
-            Fault::Wipe | Fault::Rot | Fault::Lie | Fault::Rollback => {
-                let victim = self.damaged_nodes().next().unwrap_or(node);
-                self.damage(fault, victim, lasts_ms);
-            }
+            Fault::Wipe
+            | Fault::Rot
+            | Fault::Lie
+            | Fault::Rollback
+            | Fault::LoseWrite
+            | Fault::MisdirectWrite
+            | Fault::MisdirectRead => self.damage(fault, node, lasts_ms),
             Fault::Reset => {
                 let share = pick(&mut self.net.prng, &[1, 2, 4]);
                 for socket in self.net.sockets(|end| end.owner.node == node) {
@@ -146,80 +149,6 @@ impl Fleet {
                 && voters.len() == (nodes - 1) | 1
                 && voters.iter().all(|voter| ids.contains(voter))
         })
-    }
-
-    pub(super) fn damaged_nodes(&self) -> impl Iterator<Item = usize> {
-        (0..self.machines.len()).filter(|node| {
-            let mut partitions = self.truth.partitions.values();
-            partitions.any(|partition| {
-                !partition.is_volatile() && partition.replicas[*node].excuse.is_some()
-            }) || self.machines[*node].was_damaged
-        })
-    }
-
-    fn may_damage(&self, node: usize) -> bool {
-        self.machines[node].process.is_some()
-            && self.is_complete()
-            && self.damaged_nodes().all(|damaged| damaged == node)
-            && self.truth.partitions.values().all(|partition| {
-                partition.record.min_isr >= 2
-                    && (partition.is_volatile() || partition.members().any(|member| member != node))
-            })
-    }
-
-    fn damage(&mut self, fault: Fault, node: usize, down_ms: u64) {
-        if !self.may_damage(node) {
-            return self
-                .notes
-                .trace(format_args!("the fault atlas spares n{}", node + 1));
-        }
-        self.machines[node].was_damaged = true;
-        self.machines[node].has_rot |= matches!(fault, Fault::Rot | Fault::Lie);
-        if fault == Fault::Rot {
-            return self.rot(node, down_ms);
-        }
-        let lie = Exit::Lie(1 + index(&mut self.net.prng, 12));
-        self.end(
-            node,
-            if fault == Fault::Lie {
-                lie
-            } else {
-                Exit::Killed
-            },
-            down_ms,
-        );
-        self.truth.excuse(node, |_| true);
-        let machine = &mut self.machines[node];
-        match (fault, machine.backup.take()) {
-            (Fault::Rollback, Some(backup)) => *machine.disk.durable_mut() = backup,
-            (Fault::Wipe, _) => self.wipe(node),
-            _ => {}
-        }
-    }
-
-    fn rot(&mut self, node: usize, down_ms: u64) {
-        let (machine, prng) = (&mut self.machines[node], &mut self.net.prng);
-        let disk = machine.disk.durable_mut();
-        let files = disk.files();
-        for _ in 0..=prng.below(6) {
-            let (path, _) = &files[index(prng, files.len())];
-            let used = disk
-                .contents(path)
-                .and_then(|bytes| bytes.iter().rposition(|byte| *byte != 0));
-            let used = used.unwrap_or(0) as u64;
-            let anywhere = prng.below(used + 1);
-            let position = pick(prng, &[anywhere, anywhere, used]);
-            self.notes
-                .trace(format_args!("n{} rots in {path} at {position}", node + 1));
-            if prng.chance(1, 4) {
-                disk.make_unreadable(path, position);
-            } else {
-                disk.flip(path, position);
-            }
-        }
-        if prng.chance(1, 2) {
-            self.end(node, Exit::Killed, down_ms);
-        }
     }
 
     fn stall(&mut self, fault: Fault, node: usize, until: Instant) {

@@ -270,6 +270,9 @@ impl Fleet {
         } else {
             0
         });
+        if exit == Exit::PowerCut && prng.chance(1, 3) && machine.disk.try_shear(prng) {
+            self.notes.reach(Rare::WriteShorn, node);
+        }
         machine.disk.crash(prng);
         for writes in &process.writes {
             let (done, rest) = writes.split_at(index(prng, writes.len() + 1));
@@ -310,6 +313,7 @@ impl Fleet {
     pub(super) fn wipe(&mut self, node: usize) {
         let machine = &mut self.machines[node];
         (machine.disk, machine.raft, machine.backup, machine.has_rot) = Default::default();
+        machine.defect = None;
         machine.disk_id = self.net.prng.bytes16();
         machine.cores = pick(&mut self.net.prng, &[1, 2, 3]);
         self.truth.excuse(node, |_| true);
