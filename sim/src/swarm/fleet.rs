@@ -65,6 +65,8 @@ pub(super) struct Machine {
     backup: Option<MemoryDisk>,
     /// Whether its files may have holes. Nothing repairs them, so no other disk is damaged until this one is wiped.
     pub(super) has_rot: bool,
+    /// Whether its Raft files were damaged. That may stop any later start, so it too lasts until a wipe.
+    has_raft_rot: bool,
     /// Whether the disk was damaged after the last start.
     was_damaged: bool,
     /// The mistake that the disk is about to make.

@@ -79,6 +79,12 @@ listed! {
         Amnesia,
         /// A voter granted a vote.
         Vote,
+/// A node acknowledged new entries of the metadata log.
+EntryAcknowledged,
+/// A node refused to start from damaged Raft files.
+RaftRotRefused,
+/// A node started although its Raft files were damaged.
+RaftRotSurvived,
         /// A node became the controller after another.
         NewController,
         /// A node began to change the voters.

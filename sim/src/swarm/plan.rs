@@ -53,6 +53,8 @@ LoseWrite,
 MisdirectWrite,
 /// Some of the next reads return the bytes of another place.
 MisdirectRead,
+/// The process ends, and its Raft log, hard state or snapshot is damaged.
+RotRaft,
         /// Some connections are reset.
         Reset,
         /// Nothing passes between the node and other nodes.
@@ -156,6 +158,8 @@ const MOTIFS: &[&str] = &[
     "+100 CutData Follower 2500, Shrink+0 MuteControl Actor 500, +0 Kill Actor 300",
     // A voter restarts after its vote.
     "+100 Kill Controller 300, Vote+0 Kill Actor 1",
+    // A voter's newest entry rots before the voter has heard that it is committed.
+    "+100 Kill Follower 300, EntryAcknowledged+0 RotRaft Actor 1",
     // A follower returns below the log start.
     "+100 Kill Follower 2500, +2000 DeleteRecords Any 0, Cut+0 Kill Any 100",
     // Only a replica outside the ELR is left.
@@ -176,6 +180,7 @@ const AIMS: &[Rare] = &[
     Rare::Shrink,
     Rare::Cut,
     Rare::Vote,
+    Rare::EntryAcknowledged,
     Rare::NewController,
     Rare::Registered,
     Rare::JointVoters,

@@ -35,6 +35,7 @@ const DAMAGE: &[Fault] = &[
     Fault::LoseWrite,
     Fault::MisdirectWrite,
     Fault::MisdirectRead,
+    Fault::RotRaft,
 ];
 
 pub(super) struct Run {

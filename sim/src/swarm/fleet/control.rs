@@ -175,6 +175,12 @@ impl Fleet {
                 .map_or_else(|| format!("{frame:?}"), |message| format!("{message:?}"));
             self.notes.trace(format_args!("{at} > {to} {text:.200}"));
         }
+        if let Some(answer) =
+            message.filter(|message| message.kind == "append response" && !message.is_rejected)
+            && self.truth.quorum.observe_acknowledgement(&answer)
+        {
+            self.notes.reach(Rare::EntryAcknowledged, at.node);
+        }
         if let Some(vote) =
             message.filter(|message| message.kind == "vote response" && !message.is_rejected)
         {

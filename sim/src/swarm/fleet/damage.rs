@@ -5,6 +5,7 @@
 //! Invariants: every committed record keeps an intact copy in the ISR or the ELR, and the quorum keeps its majority.
 //! Source: docs/design/testing.md#faults.
 
+use model::limits::BLOCK_BYTES;
 use storage::{IoId, IoOutcome};
 
 use super::{Exit, Fleet};
@@ -43,9 +44,10 @@ impl Fleet {
         }
         let machine = &mut self.machines[node];
         machine.was_damaged = true;
-        machine.has_rot |= !matches!(fault, Fault::Wipe | Fault::Rollback);
+        machine.has_rot |= !matches!(fault, Fault::Wipe | Fault::Rollback | Fault::RotRaft);
         match fault {
             Fault::Rot => self.rot(node, down_ms),
+            Fault::RotRaft => self.rot_raft(node, down_ms),
             Fault::LoseWrite => machine.defect = Some(Defect::LostWrite),
             Fault::MisdirectWrite => machine.defect = Some(Defect::MisdirectedWrite),
             Fault::MisdirectRead => machine.defect = Some(Defect::MisdirectedRead),
@@ -90,6 +92,56 @@ impl Fleet {
             (Fault::Wipe, _) => self.wipe(node),
             _ => {}
         }
+    }
+
+    /// Only a start reads these files, so earlier damage would have no other effect.
+    fn rot_raft(&mut self, node: usize, down_ms: u64) {
+        self.end(node, Exit::Killed, down_ms);
+        let (machine, prng) = (&mut self.machines[node], &mut self.net.prng);
+        machine.has_raft_rot = true;
+        let files = &mut machine.raft.files;
+        let kind = pick(prng, &["log-", "log-", "snapshot-", "hard-state"]);
+        let names: Vec<_> = files.keys().filter(|name| name.starts_with(kind)).collect();
+        let any = index(prng, names.len());
+        let chosen = names
+            .get(any)
+            .max(names.last().filter(|_| prng.chance(1, 2)));
+        let Some(name) = chosen
+            .or(files.keys().next().as_ref())
+            .map(|name| (*name).clone())
+        else {
+            return;
+        };
+        let bytes = files.entry(name.clone()).or_default();
+        let last = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0);
+        let anywhere = index(prng, last + 1);
+        let unused = last + index(prng, bytes.len() - last);
+let position = pick(prng, &[anywhere, last, unused]);
+        let block = position - position % BLOCK_BYTES;
+        let how = match (prng.below(6), bytes.get_mut(position)) {
+            (0..3, Some(byte)) => {
+                *byte ^= 0x10;
+                "flips"
+            }
+            (3, _) => {
+                bytes
+                    .iter_mut()
+                    .skip(block)
+                    .take(BLOCK_BYTES)
+                    .for_each(|byte| *byte = 0);
+                "is zeroed"
+            }
+            (4, _) => {
+                bytes.truncate(block);
+                "is cut"
+            }
+            _ => {
+                files.remove(&name);
+                "is lost"
+            }
+        };
+        self.notes
+            .trace(format_args!("n{} {name} {how} at {position}", node + 1));
     }
 
     fn rot(&mut self, node: usize, down_ms: u64) {

@@ -62,7 +62,8 @@ impl Fleet {
             | Fault::Rollback
             | Fault::LoseWrite
             | Fault::MisdirectWrite
-            | Fault::MisdirectRead => self.damage(fault, node, lasts_ms),
+            | Fault::MisdirectRead
+            | Fault::RotRaft => self.damage(fault, node, lasts_ms),
             Fault::Reset => {
                 let share = pick(&mut self.net.prng, &[1, 2, 4]);
                 for socket in self.net.sockets(|end| end.owner.node == node) {

@@ -85,12 +85,15 @@ impl Fleet {
                 if let Err(property) =
                     self.truth
                         .quorum
-                        .observe_start(node, process.node.raft().id(), machine.disk_id)
+                        .observe_start(node, process.node.raft(), machine.disk_id)
                 {
                     self.notes.fail(property, at);
                 }
                 machine.process = Some(Box::new(process));
-                machine.was_damaged = machine.has_rot;
+                machine.was_damaged = machine.has_rot || machine.has_raft_rot;
+                if machine.has_raft_rot {
+                    self.notes.reach(Rare::RaftRotSurvived, node);
+                }
                 self.run(at);
             }
             Err(error) if self.damaged_nodes().any(|damaged| damaged == node) => {
@@ -158,9 +161,12 @@ impl Fleet {
             stall_fence: Duration::from_secs(30),
             has_first_user: false,
         };
+        let node = Node::open(settings, &machine.raft.read(), now);
+        if node.is_err() && machine.has_raft_rot {
+            self.notes.reach(Rare::RaftRotRefused, at.node);
+        }
         Ok(Process {
-            node: Node::open(settings, &machine.raft.read(), now)
-                .map_err(|error| error.to_string())?,
+            node: node.map_err(|error| error.to_string())?,
             is_serving: false,
             config,
             recovered,
@@ -313,7 +319,7 @@ impl Fleet {
     pub(super) fn wipe(&mut self, node: usize) {
         let machine = &mut self.machines[node];
         (machine.disk, machine.raft, machine.backup, machine.has_rot) = Default::default();
-        machine.defect = None;
+        (machine.defect, machine.has_raft_rot) = (None, false);
         machine.disk_id = self.net.prng.bytes16();
         machine.cores = pick(&mut self.net.prng, &[1, 2, 3]);
         self.truth.excuse(node, |_| true);

@@ -1,8 +1,8 @@
 //! The safety properties of the metadata quorum.
 //!
-//! Owns: the leader of each term, each vote on the wire, each committed entry, and the disk of each raft id.
+//! Owns: the leader of each term, each vote and acknowledgement on the wire, each committed entry, and the disk of each raft id.
 //! Never: forgets any of them when a node restarts.
-//! Invariants: each of them has one value.
+//! Invariants: each of them has one value. A node that starts remembers what it has told others.
 //! Source: docs/design/testing.md#checked-properties (S18).
 
 use std::collections::BTreeMap;
@@ -18,6 +18,8 @@ use crate::swarm::notes::{Notes, Rare};
 pub(in crate::swarm) struct Quorum {
     leaders: BTreeMap<u64, usize>,
     votes: BTreeMap<(u64, u64), u64>,
+    /// The newest term in which each raft id voted or acknowledged, and the last entry that it acknowledged in that term.
+    promised: BTreeMap<u64, (u64, u64)>,
     entries: BTreeMap<u64, Entry>,
     /// The highest committed index, and the term of the first node that knew it.
     committed: (u64, u64),
@@ -34,13 +36,25 @@ impl Quorum {
     pub(in crate::swarm) fn observe_start(
         &mut self,
         node: usize,
-        id: u64,
+        raft: &RaftHost,
         disk: [u8; 16],
     ) -> Result<(), &'static str> {
         self.compared[node] = 0;
         require("S18 two disks have the same raft id", || {
-            *self.disks.entry(id).or_insert(disk) == disk
-        })
+            *self.disks.entry(raft.id()).or_insert(disk) == disk
+        })?;
+        // Only the leader of a later term may shorten the log.
+        require(
+            "S18 a node starts without a vote or an entry that it has acknowledged",
+            || self.promised.get(&raft.id()) <= Some(&(raft.term(), raft.last_index())),
+        )
+    }
+
+    /// Returns true if the node had not acknowledged that much before.
+    pub(in crate::swarm) fn observe_acknowledgement(&mut self, answer: &Peek) -> bool {
+        let promised = self.promised.entry(answer.from).or_default();
+        let before = std::mem::replace(promised, (answer.term, answer.index).max(*promised));
+        before < *promised
     }
 
     pub(in crate::swarm) fn observe(
@@ -94,6 +108,7 @@ impl Quorum {
         vote: &Peek,
         disk: &MemoryDisk,
     ) -> Result<(), &'static str> {
+        self.observe_acknowledgement(&Peek { index: 0, ..*vote });
         let first = *self.votes.entry((vote.from, vote.term)).or_insert(vote.to);
         require("S18 a voter voted twice in a term", || first == vote.to)?;
         let slots = raft_host::files::HARD_STATE_NAMES.map(|name| disk.files.get(name).cloned());
