@@ -119,6 +119,8 @@ struct Clock {
     /// Its nanoseconds in 1,000 true ones.
     rate: u64,
     leap: Duration,
+    /// It stands still before this instant.
+    thaws_at: Instant,
 }
 
 /// The result of one step.
@@ -130,7 +132,21 @@ pub(super) enum Happened {
 }
 
 impl Clock {
+    fn freeze(&mut self, now: Instant, until: Instant) {
+        self.started = self.started.after(until.since(now.max(self.thaws_at)));
+        self.thaws_at = until.max(self.thaws_at);
+    }
+
+    fn thaw(&mut self, now: Instant) {
+        let thaws_at = now.min(self.thaws_at);
+        self.started = Instant::from_nanos(
+            self.started.as_nanos() + thaws_at.as_nanos() - self.thaws_at.as_nanos(),
+        );
+        self.thaws_at = thaws_at;
+    }
+
     fn read(self, now: Instant) -> Instant {
+        let now = now.max(self.thaws_at);
         Instant::from_nanos(1 + (now.as_nanos() - self.started.as_nanos()) * self.rate / 1_000)
             .after(self.leap)
     }
@@ -275,6 +291,11 @@ impl Fleet {
             return;
         };
         let now = self.now_at(at.node, process.clock);
+        if process.clock.thaws_at == self.net.now()
+            && !self.truth.image.is_active(broker_of(at.node))
+        {
+            self.notes.reach(Rare::ThawedFenced, at.node);
+        }
         let round = match at.thread {
             CONTROL => self.run_control(&mut process, at, now),
             _ => self.run_core(&mut process, at, now),

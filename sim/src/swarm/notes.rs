@@ -61,6 +61,8 @@ listed! {
         Holed,
         /// The controller fenced a running process.
         Fenced,
+/// A fenced process woke, and its clock showed no pause.
+ThawedFenced,
         /// The controller marked a core as unfit.
         Unfit,
         /// A deposed leader committed records.

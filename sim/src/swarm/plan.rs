@@ -25,6 +25,8 @@ listed! {
         Pause,
         /// A pause in which the node's clocks advance by an hour.
         Hibernate,
+/// A pause that the node's monotonic clock does not count, so its leases seem to last.
+Freeze,
         /// One data core stands still.
         WedgeCore,
         /// The control core stands still.
@@ -151,6 +153,8 @@ const MOTIFS: &[&str] = &[
     "+800 MisdirectRead Leader 0, +0 Stop Leader 50, Registered+300 Elect Actor 0",
     // The minimum changes while the ELR has members.
     "+100 MinIsr Any 0, +100 Kill Follower 1500, +200 MinIsr Any 0, +100 Stop Follower 900, +200 MinIsr Any 0",
+    // A leader wakes after its successor has taken over, and believes its lease.
+    "+200 Freeze Leader 4500, +4400 CutControl Follower 300",
     // A crash or an election meets a truncation.
     "+200 CutData Leader 200, +20 Kill Leader 200, Cut+0 PowerCut Actor 100",
     "+200 CutData Leader 200, +20 Elect Follower 0, Cut+0 StallDisk Actor 200, +0 Elect Actor 0",

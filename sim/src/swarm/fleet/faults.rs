@@ -42,9 +42,11 @@ impl Fleet {
                     self.deliver(at, Mail::Node(Input::Stop));
                 }
             }
-            Fault::Pause | Fault::Hibernate | Fault::WedgeCore | Fault::WedgeControl => {
-                self.stall(fault, node, until)
-            }
+            Fault::Pause
+            | Fault::Hibernate
+            | Fault::Freeze
+            | Fault::WedgeCore
+            | Fault::WedgeControl => self.stall(fault, node, until),
             Fault::SlowDisk => self.machines[node].slow_until = until,
             Fault::StallDisk => self.machines[node].stalled_until = stall_end,
             Fault::StallLogs => self.machines[node].logs_stalled_until = stall_end,
@@ -115,6 +117,7 @@ impl Fleet {
                 self.start_in(node, 0);
                 continue;
             };
+            process.clock.thaw(self.net.now());
             // A node in hibernation sleeps until its writes have ended.
             let wakes_at = if process.clock.leap.is_zero() {
                 Instant::ZERO
@@ -171,6 +174,9 @@ impl Fleet {
             process.clock.leap += Duration::from_secs(3_600);
             machine.wall_offset_ms += HOUR_MS;
             self.has_clock_jumped = true;
+        }
+        if fault == Fault::Freeze {
+            process.clock.freeze(self.net.now(), until);
         }
         for thread in &mut process.threads[threads] {
             thread.stalled_until = until.max(thread.stalled_until);

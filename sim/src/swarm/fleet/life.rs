@@ -16,6 +16,7 @@ use broker::metadata::{MetadataCommand, MetadataResult};
 use cluster::{Ending, Input, Node, NodeConfig};
 use model::fatal::{Fatal, Reason};
 use model::ids::{BrokerId, ShardId};
+use model::time::Instant;
 use storage::recovery::Recovered;
 
 use super::{Clock, Fleet, Process};
@@ -136,6 +137,7 @@ impl Fleet {
             started: self.net.now(),
             rate: 990 + self.net.prng.below(21),
             leap: Duration::ZERO,
+            thaws_at: Instant::ZERO,
         };
         let now = self.now_at(at.node, clock);
         let (machine, prng) = (&self.machines[at.node], &mut self.net.prng);
