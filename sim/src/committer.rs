@@ -19,9 +19,9 @@ use crate::client::{frame, response};
 use crate::network::{Network, Target};
 
 /// Newest version of OffsetCommit that names topics by name and needs no member.
-const COMMIT: ApiVersion = ApiVersion::new(8);
+pub(crate) const COMMIT: ApiVersion = ApiVersion::new(8);
 /// Newest version of OffsetFetch for one group.
-const FETCH: ApiVersion = ApiVersion::new(7);
+pub(crate) const FETCH: ApiVersion = ApiVersion::new(7);
 
 /// The request in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,7 +106,7 @@ impl Committer {
         known.tried += 1;
         let offset = known.tried;
         self.asked = Asked::Commit { partition, offset };
-        let request = self.commit_request(partition, offset);
+        let request = commit_request(&self.group, (self.topic, partition), offset);
         world.send(
             connection,
             Target::Group(self.group.clone()),
@@ -124,33 +124,13 @@ impl Committer {
         let connection = self.take_answer(world);
         if self.asked == Asked::Nothing && !self.is_done {
             self.asked = Asked::Fetch;
-            let mut topic = OffsetFetchRequestTopic::default();
-            topic.name = StrBytes::from(self.topic);
-            topic.partition_indexes = (0..self.partitions).collect();
-            let mut request = OffsetFetchRequest::default();
-            request.group_id = StrBytes::from(self.group.as_str());
-            request.topics = Some(vec![topic]);
+            let request = fetch_request(&self.group, (self.topic, self.partitions));
             world.send(
                 connection,
                 Target::Group(self.group.clone()),
                 frame(&request, FETCH, 0),
             );
         }
-    }
-
-    fn commit_request(&self, partition: i32, offset: i64) -> OffsetCommitRequest {
-        let mut entry = OffsetCommitRequestPartition::default();
-        entry.partition_index = partition;
-        entry.committed_offset = offset;
-        entry.committed_leader_epoch = -1;
-        let mut topic = OffsetCommitRequestTopic::default();
-        topic.name = StrBytes::from(self.topic);
-        topic.partitions = vec![entry];
-        let mut request = OffsetCommitRequest::default();
-        request.group_id = StrBytes::from(self.group.as_str());
-        request.generation_id_or_member_epoch = -1;
-        request.topics = vec![topic];
-        request
     }
 
     /// The connection to ask on next; a broken one leaves its question open for ever.
@@ -239,4 +219,35 @@ impl Committer {
     fn record_finding(&mut self, what: String) {
         self.finding.get_or_insert(what);
     }
+}
+
+/// A commit that names no member.
+pub(crate) fn commit_request(
+    group: &str,
+    (name, partition): (&str, i32),
+    offset: i64,
+) -> OffsetCommitRequest {
+    let mut entry = OffsetCommitRequestPartition::default();
+    entry.partition_index = partition;
+    entry.committed_offset = offset;
+    entry.committed_leader_epoch = -1;
+    let mut topic = OffsetCommitRequestTopic::default();
+    topic.name = StrBytes::from(name);
+    topic.partitions = vec![entry];
+    let mut request = OffsetCommitRequest::default();
+    request.group_id = StrBytes::from(group);
+    request.generation_id_or_member_epoch = -1;
+    request.topics = vec![topic];
+    request
+}
+
+/// Asks for the offsets of the first `partitions` partitions of a topic.
+pub(crate) fn fetch_request(group: &str, (name, partitions): (&str, i32)) -> OffsetFetchRequest {
+    let mut topic = OffsetFetchRequestTopic::default();
+    topic.name = StrBytes::from(name);
+    topic.partition_indexes = (0..partitions).collect();
+    let mut request = OffsetFetchRequest::default();
+    request.group_id = StrBytes::from(group);
+    request.topics = Some(vec![topic]);
+    request
 }

@@ -6,6 +6,7 @@
 //! Source: docs/design/testing.md#cluster-simulation, ADR-0042.
 
 mod autopsy;
+mod classic;
 mod fleet;
 mod library;
 mod liveness;

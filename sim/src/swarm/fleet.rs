@@ -29,8 +29,9 @@ pub(super) use life::Exit;
 
 use super::net::{
     Address, CLIENTS, CONTROL, CORES_MAX, End, Event, Mail, Net, Packet, Plane, Socket, broker_of,
+    node_of,
 };
-use super::notes::Notes;
+use super::notes::{Notes, Rare};
 use super::plan::{Fault, Plan, pick};
 use super::truth::Truth;
 use crate::disk::{Defect, SimDisk};
@@ -217,6 +218,14 @@ impl Fleet {
             node,
             life: self.machines[node].life,
             thread: CONTROL,
+        }
+    }
+
+    /// Notes a state of a group. Its actor is the broker that coordinates the groups.
+    pub(super) fn reach_at_coordinator(&mut self, rare: Rare) {
+        let offsets = self.truth.find("__consumer_offsets", 0);
+        if let Some(leader) = offsets.and_then(|partition| partition.record.leader) {
+            self.notes.reach(rare, node_of(leader));
         }
     }
 

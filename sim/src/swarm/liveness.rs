@@ -13,7 +13,7 @@ use super::net::{broker_of, node_of};
 use super::notes::Rare;
 use super::plan::{Fault, Whom, pick};
 use super::run::Run;
-use super::truth::{PRICES, Partition, TRADES};
+use super::truth::{PARTITIONS, PRICES, Partition, TRADES};
 use super::workload::{Pace, Role};
 
 /// Two session timeouts.
@@ -47,6 +47,11 @@ impl Run {
         self.expect("L2 a group does not settle", PROGRESS_MS, |run| {
             (has_team && run.assigned() != [0, 1]).then(|| format!("{:?}", run.assigned()))
         })?;
+        self.expect(
+            "L2 a classic group does not settle",
+            PROGRESS_MS,
+            Self::unsettled_group,
+        )?;
         self.await_partitions("L7 a transaction hangs", PROGRESS_MS, |partition| {
             partition.history.first_undecided().is_none()
         })?;
@@ -171,8 +176,10 @@ impl Run {
     fn verify(&mut self) -> Result<(), String> {
         self.pace = Pace::Verify;
         for client in &mut self.clients {
-            if let Role::Committer(committer) = &mut client.role {
-                committer.doubt();
+            match &mut client.role {
+                Role::Committer(committer) => committer.doubt(),
+                Role::Classic(member) => member.doubt(),
+                _ => {}
             }
         }
         self.await_clients("L6 the results cannot be read", |_| true)?;
@@ -214,6 +221,20 @@ impl Run {
             }
         }
         Ok(())
+    }
+
+    /// The members of the classic group, unless they share one generation and all partitions.
+    fn unsettled_group(&mut self) -> Option<String> {
+        let members = self.clients.iter().filter_map(|client| match &client.role {
+            Role::Classic(member) => Some(member.reading().unwrap_or((-1, &[]))),
+            _ => None,
+        });
+        let members: Vec<_> = members.collect();
+        let (first, _) = members.first()?;
+        let read: usize = members.iter().map(|(_, reads)| reads.len()).sum();
+        let is_settled =
+            read == PARTITIONS && members.iter().all(|(generation, _)| generation == first);
+        (!is_settled).then(|| format!("{members:?}"))
     }
 
     fn deleted_segment(&mut self) -> Option<String> {

@@ -126,7 +126,11 @@ StorageError,
         OffsetNotAvailable,
         /// A client got COORDINATOR_LOAD_IN_PROGRESS.
         CoordinatorLoading,
-        /// A transaction committed.
+        /// A classic group began a generation.
+Rebalance,
+/// A commit of a classic member was refused because of a rebalance.
+CommitFenced,
+/// A transaction committed.
         Transaction,
         /// Producers went on with a minority cut off.
         ServedByMajority,

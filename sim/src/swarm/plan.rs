@@ -189,6 +189,7 @@ const AIMS: &[Rare] = &[
     Rare::Registered,
     Rare::JointVoters,
     Rare::SnapshotInstalled,
+    Rare::Rebalance,
 ];
 
 impl Plan {
@@ -226,6 +227,10 @@ impl Plan {
             });
         }
         Self(steps)
+    }
+
+    pub(super) fn awaits(&self, rare: Rare) -> bool {
+        self.0.iter().any(|step| step.on == Some(rare))
     }
 
     pub(super) fn has(&self, faults: &[Fault]) -> bool {

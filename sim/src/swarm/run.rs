@@ -5,8 +5,10 @@
 //! Invariants: every wait is bounded in virtual time, and a run is bounded in events.
 //! Source: docs/design/testing.md#cluster-simulation.
 
+use model::prng::Prng;
 use model::time::Instant;
 
+use super::classic::Classic;
 use super::fleet::{Fleet, Happened};
 use super::net::node_of;
 use super::notes::Rare;
@@ -150,13 +152,9 @@ impl Run {
             Role::Committer(Committer::new(0, TICKS, 2)),
         ];
         roles.extend(extras.into_iter().filter(|_| prng.chance(2, 5)));
-        // Sessions rightly expire in an hour.
-        if prng.chance(1, 5) && !self.plan.has(&[Fault::Hibernate]) {
-            roles.extend(
-                Team::new(Protocol::Consumer, 2, (TICKS, 2))
-                    .split()
-                    .map(Role::Team),
-            );
+        // Sessions and empty groups rightly expire in an hour.
+        if !self.plan.has(&[Fault::Hibernate]) {
+            roles.extend(members(prng, &self.plan));
         }
         self.clients = roles
             .into_iter()
@@ -334,4 +332,24 @@ impl Run {
         all.sort_unstable();
         all
     }
+}
+
+/// The members of the groups of a run.
+fn members(prng: &mut Prng, plan: &Plan) -> Vec<Role> {
+    let mut roles = Vec::new();
+    if prng.chance(1, 4) {
+        let protocol = pick(
+            prng,
+            &[Protocol::Consumer, Protocol::Consumer, Protocol::Streams],
+        );
+        roles.extend(Team::new(protocol, 2, (TICKS, 2)).split().map(Role::Team));
+    }
+    if prng.chance(1, 5) || plan.awaits(Rare::Rebalance) {
+        roles.extend(
+            (0..pick(prng, &[2, 3]))
+                .map(Classic::new)
+                .map(Role::Classic),
+        );
+    }
+    roles
 }

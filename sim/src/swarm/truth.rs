@@ -6,6 +6,7 @@
 //! Source: docs/design/testing.md#checked-properties (S9 to S11, S17, S23, S24).
 
 mod history;
+mod ledger;
 mod partition;
 mod quorum;
 
@@ -18,6 +19,7 @@ use bytes::Bytes;
 use model::ids::{MetaIndex, PartitionId, TopicPartition};
 
 pub(super) use history::{Batch, batches_of};
+pub(super) use ledger::{Assignment, Commit, Ledger, PARTITIONS};
 pub(super) use partition::{Excuse, Partition};
 
 use super::net::{broker_of, node_of};
@@ -42,6 +44,7 @@ pub(super) struct Truth {
     images: BTreeMap<MetaIndex, Bytes>,
     pub(super) partitions: BTreeMap<TopicPartition, Partition>,
     pub(super) quorum: quorum::Quorum,
+    pub(super) ledger: Ledger,
 }
 
 impl Truth {

@@ -8,6 +8,7 @@
 use model::ids::TopicId;
 use model::time::Instant;
 
+use super::classic::Classic;
 use super::fleet::Fleet;
 use super::library::{Library, Port};
 use super::net::{Event, Packet, Socket};
@@ -39,8 +40,9 @@ pub(super) enum Role {
     Committer(Committer),
     Transactor(Transactor),
     Table(Table),
-    /// One member of the group.
+    /// One member of a group whose coordinator assigns.
     Team(Team),
+    Classic(Classic),
     Operator(Operator),
     /// Asks for the end of a partition again and again.
     Gauge(Operator),
@@ -177,6 +179,7 @@ impl Role {
             Self::Transactor(transactor) => transactor.is_idle(),
             Self::Table(table) => table.is_idle(),
             Self::Team(_) => true,
+            Self::Classic(member) => member.reading().is_some(),
             Self::Operator(operator) | Self::Gauge(operator) => operator.chores.is_empty(),
         }
     }
@@ -185,6 +188,7 @@ impl Role {
         let (property, finding) = match self {
             Self::Writer(writer) => return writer.work(port, writes),
             Self::Consumer(consumer) => return consumer.work(port, pace, writes),
+            Self::Classic(member) => return member.work(port, writes),
             Self::Operator(operator) => return operator.work(port),
             Self::Gauge(operator) => {
                 if writes == Writes::More && operator.chores.is_empty() {
