@@ -118,6 +118,8 @@ NoRoomForRaft,
 StorageError,
         /// A topic was deleted.
         TopicDeleted,
+/// A topic got another partition.
+PartitionAdded,
         /// A client got NOT_ENOUGH_REPLICAS.
         NotEnoughReplicas,
         /// A client got NOT_ENOUGH_REPLICAS_AFTER_APPEND.

@@ -8,6 +8,7 @@
 use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
+use kafka_wire::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
 use kafka_wire::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_wire::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -32,6 +33,8 @@ pub(super) enum Chore {
     /// With a replication factor, or -1.
     Create(&'static str, i16),
     DeleteScratch,
+    /// To this number of partitions.
+    GrowScratch(i32),
     MinIsr(&'static str, u64),
     Trim(i64),
     ListEnd,
@@ -97,10 +100,11 @@ impl Operator {
             // An earlier attempt has succeeded, or the broker's metadata or watermark is behind.
             (_, 0)
             | (Chore::Create(..), 36)
+            | (Chore::GrowScratch(_), 3 | 37)
             | (Chore::DeleteScratch | Chore::MinIsr(..), 3 | 100)
             | (Chore::Trim(_), 1 | 3) => {}
             // Too few brokers are active.
-            (Chore::Create(..), 38) => return Ok(()),
+            (Chore::Create(..) | Chore::GrowScratch(_), 38) => return Ok(()),
             _ if is_retriable => return Ok(()),
             _ => return Err(format!("H an operator gets error {code}: {chore:?}")),
         }
@@ -134,6 +138,7 @@ impl Chore {
                     (vec![StrBytes::from(SCRATCH)], TIMEOUT_MS);
                 (Target::Any, frame(&request, VERSION, 0))
             }
+            Self::GrowScratch(count) => (Target::Any, growth(count)),
             Self::MinIsr(topic, count) => {
                 let mut config = AlterableConfig::default();
                 config.name = StrBytes::from("min.insync.replicas");
@@ -177,6 +182,12 @@ impl Chore {
             Self::DeleteScratch => {
                 response::<DeleteTopicsRequest>(inbox, VERSION)?.1.responses[0].error_code
             }
+            Self::GrowScratch(_) => {
+                response::<CreatePartitionsRequest>(inbox, VERSION)?
+                    .1
+                    .results[0]
+                    .error_code
+            }
             Self::MinIsr(..) => {
                 response::<IncrementalAlterConfigsRequest>(inbox, VERSION)?
                     .1
@@ -195,4 +206,12 @@ impl Chore {
         };
         Some((code, -1))
     }
+}
+
+fn growth(count: i32) -> Bytes {
+    let mut topic = CreatePartitionsTopic::default();
+    (topic.name, topic.count, topic.assignments) = (StrBytes::from(SCRATCH), count, None);
+    let mut request = CreatePartitionsRequest::default();
+    (request.topics, request.timeout_ms) = (vec![topic], TIMEOUT_MS);
+    frame(&request, VERSION, 0)
 }

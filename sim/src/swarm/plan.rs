@@ -83,7 +83,9 @@ RotRaft,
         DeleteRecords,
         /// An operator deletes a topic and creates it again.
         Recreate,
-        /// An operator moves leaderships to the node.
+        /// An operator adds a partition to a topic.
+AddPartition,
+/// An operator moves leaderships to the node.
         Elect,
         /// An operator makes the node the leader of a leaderless scratch partition.
         ElectUnclean,

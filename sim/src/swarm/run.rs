@@ -127,7 +127,7 @@ impl Run {
         self.topics.extend(drawn.map(|(topic, _)| topic));
         self.topics.extend(
             self.plan
-                .has(&[Fault::Recreate, Fault::ElectUnclean])
+                .has(&[Fault::Recreate, Fault::AddPartition, Fault::ElectUnclean])
                 .then_some(SCRATCH),
         );
         let mut roles = vec![Role::Operator(Operator::default())];
@@ -201,6 +201,10 @@ impl Run {
                     .map_or(0, |partition| partition.committed());
                 let offset = committed.saturating_sub(below_one_of(prng, &[1, 10]));
                 self.order(Chore::Trim(offset.cast_signed()));
+            }
+            Fault::AddPartition => {
+                let missing = (1..).find(|index| self.fleet.truth.find(SCRATCH, *index).is_none());
+                self.order(Chore::GrowScratch(missing.unwrap_or(1) + 1));
             }
             Fault::Recreate => {
                 self.order(Chore::DeleteScratch);

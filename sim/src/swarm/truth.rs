@@ -114,6 +114,9 @@ impl Truth {
                     partition.name,
                     describe(record)
                 ));
+                if before.topic(tp.topic).is_some() && before.partition(tp).is_none() {
+                    notes.reach(Rare::PartitionAdded, node);
+                }
                 count_change(partition, record, notes);
                 notes.is_beyond_promise |= partition.is_loss_undetectable(image, record, notes.now);
                 partition.adopt(image, record, notes);

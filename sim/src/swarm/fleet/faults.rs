@@ -96,7 +96,7 @@ impl Fleet {
             Fault::Elect => self.elect(node, ElectionKind::Preferred),
             Fault::ElectUnclean => self.elect(node, ElectionKind::Unclean),
             // The operator's Kafka client sends these.
-            Fault::MinIsr | Fault::DeleteRecords | Fault::Recreate => {}
+            Fault::AddPartition | Fault::MinIsr | Fault::DeleteRecords | Fault::Recreate => {}
         }
     }
 
