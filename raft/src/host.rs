@@ -574,7 +574,7 @@ impl RaftHost {
                 self.hard_state.vote,
                 self.hard_state.commit,
             );
-        if is_same {
+        if is_same && !self.is_mark_due() {
             return None;
         }
         self.hard_state.sequence += 1;
@@ -587,6 +587,13 @@ impl RaftHost {
             position: 0,
             bytes: self.hard_state.encode(),
         })
+    }
+
+    /// Whether the log has a group that a start would take for torn if it were damaged. Other nodes must not count on such
+    /// a group. A lone voter needs no extra write, because it shows an entry only after the commit.
+    fn is_mark_due(&self) -> bool {
+        self.writer.sequence() > self.hard_state.log_sequence
+            && *self.configuration() != Configuration::of(&[self.id()])
     }
 
     fn check_committed(&mut self, committed: &[Entry]) {

@@ -8,8 +8,9 @@
 use model::prng::Prng;
 
 use super::network::Cluster;
-use super::{Node, Outgoing, StepErrorText};
+use super::{Node, Outgoing, StepErrorText, identity};
 use crate::message;
+use crate::restore::{RestoreError, restore};
 
 fn values(cluster: &Cluster) -> Vec<Vec<String>> {
     cluster.nodes.values().map(Node::values).collect()
@@ -50,6 +51,33 @@ fn the_leader_knows_how_far_everybody_is_and_the_others_only_themselves() {
             assert_eq!(member.last_index, if knows { last } else { 0 });
             assert!(member.is_voter);
         }
+    }
+}
+
+#[test]
+fn damage_to_an_entry_that_is_acknowledged_but_not_committed_stops_the_start() {
+    let mut cluster = Cluster::new(1, u64::MAX);
+    let leader = cluster.elect();
+    for _ in 0..30 {
+        cluster.round();
+    }
+    let follower = leader % 3 + 1;
+    let position = cluster.node(leader).propose("newest").unwrap();
+    for message in cluster.node(leader).drain() {
+        if message.to == follower {
+            cluster.node(follower).host.step(&message.bytes).unwrap();
+        }
+    }
+    cluster.node(follower).drain();
+    for id in [leader, follower] {
+        let Node { host, disk, .. } = cluster.node(id);
+        assert_eq!(host.last_index(), position.index);
+        assert!(host.committed() < position.index);
+        let newest = disk.logs().pop().unwrap();
+        let bytes = disk.files.get_mut(&newest).unwrap();
+        *bytes.iter_mut().rfind(|byte| **byte != 0).unwrap() ^= 1;
+        let error = restore(&disk.read(), &identity(id)).unwrap_err();
+        assert!(matches!(error, RestoreError::Log(_)), "{error}");
     }
 }
 
