@@ -79,9 +79,7 @@ impl ProducerRebuild {
                     "a snapshot overwrites no batch that was fed"
                 );
                 self.table = with_floor(ProducerTable::from_snapshot(file), self.floor);
-                if self.floor.is_some() {
-                    self.table.postpone_expiry(self.now_ms);
-                }
+                self.table.postpone_expiry(self.now_ms);
                 self.is_confirmed = true;
             }
             Some(_) | None => self.is_refuted = true,

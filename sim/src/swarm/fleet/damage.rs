@@ -116,7 +116,7 @@ impl Fleet {
         let last = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0);
         let anywhere = index(prng, last + 1);
         let unused = last + index(prng, bytes.len() - last);
-let position = pick(prng, &[anywhere, last, unused]);
+        let position = pick(prng, &[anywhere, last, unused]);
         let block = position - position % BLOCK_BYTES;
         let how = match (prng.below(6), bytes.get_mut(position)) {
             (0..3, Some(byte)) => {

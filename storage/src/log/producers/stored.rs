@@ -22,11 +22,11 @@ use crate::ids::LogId;
 use crate::log::transactions::Aborted;
 use crate::log::{ORIGIN_BYTES_MAX, Origin};
 
-/// The time for which a replica keeps a producer that another clock has dated. Clients give up a batch within minutes by default.
+/// The time for which a log keeps a producer that another clock has dated. Clients give up a batch within minutes by default.
 const GRACE_MS: i64 = 3_600_000;
 
 impl ProducerTable {
-    /// Keeps every producer for a while. The clock of a leader or of an earlier start may differ by days, and a replica that
+    /// Keeps every producer for a while. The clock of a leader or of an earlier start may differ by days, and a log that
     /// forgot a producer would append its retry twice.
     pub(crate) fn postpone_expiry(&mut self, now_ms: i64) {
         let oldest = now_ms.saturating_sub(PRODUCER_EXPIRATION_MS - GRACE_MS);

@@ -8,6 +8,7 @@ use super::builder::{Batch, History, NOW, Put, World, holes, log, offset, tp};
 use crate::format::layout::snapshot_path;
 use crate::format::snapshot::{Batch as SnapshotBatch, Producer, Snapshot};
 use crate::log::Admit;
+use crate::log::producers::PRODUCER_EXPIRATION_MS;
 use crate::recovery::recovered::Recovered;
 
 const ID: u64 = 7;
@@ -216,4 +217,16 @@ fn a_damaged_snapshot_is_as_good_as_none() {
             .iter()
             .all(|batch| is_duplicate_of(&recovered, batch))
     );
+}
+
+#[test]
+fn a_start_with_a_clock_that_is_days_ahead_keeps_the_producers_of_a_snapshot() {
+    let (mut world, _, batches) = world();
+    let mut state = snapshot(&batches, 4, batches[3].chain_after);
+    state.producers[0].last_used_ms = NOW - 3 * PRODUCER_EXPIRATION_MS;
+    let path = snapshot_path(tp(1), offset(4));
+    world.disk.put(&path, state.encode().unwrap());
+    let recovered = world.recover();
+    assert_eq!(log(&recovered, 1).snapshot_upto, Some(offset(4)));
+    assert!(is_duplicate_of(&recovered, &batches[3]));
 }
