@@ -107,7 +107,7 @@ impl LogScan {
                 floor: floor.unwrap_or_default(),
                 ..state.replica
             },
-            producers: ProducerRebuild::new(None, floor, now_ms),
+            producers: ProducerRebuild::new(None, (state.log_start, floor), now_ms),
             files,
             segments: Vec::new(),
             missing: Vec::new(),
@@ -167,7 +167,8 @@ impl LogScan {
             if let Some(mut loaded) = loaded.filter(is_current) {
                 self.close_compacted_transactions(&mut loaded);
                 let loaded = Some(loaded);
-                self.producers = ProducerRebuild::new(loaded, floor, self.now_ms);
+                self.producers =
+                    ProducerRebuild::new(loaded, (self.state.log_start, floor), self.now_ms);
                 return Ok(());
             }
         }

@@ -2,7 +2,8 @@
 //!
 //! Owns: deciding whether a snapshot belongs to this history; feeding batches to the table.
 //! Never: trusts a snapshot that the chain hash does not confirm (I9).
-//! Invariants: the table is that of a snapshot plus all batches from its offset on, or of all batches fed.
+//! Invariants: the table is that of a snapshot plus all batches from its offset on, or of all batches fed. It
+//! starts anew behind deleted batches that it has not seen.
 //! Source: docs/design/kafka.md#producer-state, docs/design/storage.md#invariants (I9).
 
 use model::limits::PRODUCERS_PER_PARTITION_MAX;
@@ -25,12 +26,19 @@ pub(crate) struct ProducerRebuild {
     is_refuted: bool,
     /// The committed floor of a replicated log. The batches above it can be taken back.
     floor: Option<Offset>,
+    log_start: Offset,
+    /// The end of the last batch that was fed.
+    fed_upto: Offset,
     now_ms: i64,
 }
 
 impl ProducerRebuild {
     /// Starts from a snapshot, or from an empty table.
-    pub(crate) fn new(snapshot: Option<SnapshotFile>, floor: Option<Offset>, now_ms: i64) -> Self {
+    pub(crate) fn new(
+        snapshot: Option<SnapshotFile>,
+        (log_start, floor): (Offset, Option<Offset>),
+        now_ms: i64,
+    ) -> Self {
         let is_confirmed = snapshot.is_none();
         let table = with_floor(ProducerTable::default(), floor);
         Self {
@@ -39,6 +47,8 @@ impl ProducerRebuild {
             is_confirmed,
             is_refuted: false,
             floor,
+            log_start,
+            fed_upto: Offset::ZERO,
             now_ms,
         }
     }
@@ -62,6 +72,8 @@ impl ProducerRebuild {
             self.is_confirmed || self.is_refuted,
             "the snapshot is judged before later batches count"
         );
+        self.skip_to(base);
+        self.fed_upto = batch.info.end_offset();
         // The append time is unknown. Using the current time keeps the producer for a full expiration period.
         self.table
             .record(self.now_ms, (base, &batch.info), batch.marker);
@@ -83,6 +95,14 @@ impl ProducerRebuild {
                 self.is_confirmed = true;
             }
             Some(_) | None => self.is_refuted = true,
+        }
+    }
+
+    /// Recovery does not replay journal entries below the log start. A table from before them would refuse a producer's next
+    /// batch for ever, and keep a transaction open whose marker is among them.
+    fn skip_to(&mut self, offset: Offset) {
+        if self.fed_upto.max(self.from()) < offset.min(self.log_start) {
+            self.table = with_floor(ProducerTable::default(), self.floor);
         }
     }
 
@@ -114,7 +134,8 @@ impl ProducerRebuild {
     }
 
     /// The table and the snapshot's offset, if the snapshot was confirmed or there was none.
-    pub(crate) fn finish(self) -> Option<(ProducerTable, Option<Offset>)> {
+    pub(crate) fn finish(mut self) -> Option<(ProducerTable, Option<Offset>)> {
+        self.skip_to(self.log_start);
         assert!(
             !(self.is_confirmed && self.is_refuted),
             "a snapshot has one verdict"

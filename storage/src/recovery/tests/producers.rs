@@ -6,6 +6,7 @@ use model::ids::{BatchSequence, ProducerEpoch, ProducerId};
 
 use super::builder::{Batch, History, NOW, Put, World, holes, log, offset, tp};
 use crate::format::layout::snapshot_path;
+use crate::format::manifest::Record;
 use crate::format::snapshot::{Batch as SnapshotBatch, Producer, Snapshot};
 use crate::log::Admit;
 use crate::log::producers::PRODUCER_EXPIRATION_MS;
@@ -229,4 +230,15 @@ fn a_start_with_a_clock_that_is_days_ahead_keeps_the_producers_of_a_snapshot() {
     let recovered = world.recover();
     assert_eq!(log(&recovered, 1).snapshot_upto, Some(offset(4)));
     assert!(is_duplicate_of(&recovered, &batches[3]));
+}
+
+#[test]
+fn a_producer_goes_on_after_its_newest_batches_were_deleted_from_the_journal() {
+    let (mut world, mut history, _) = world();
+    world.record(&[Record::LogStart {
+        log: history.log,
+        offset: offset(4),
+    }]);
+    let recovered = world.recover();
+    assert_eq!(admit(&recovered, &produced(&mut history, 4)), Admit::Fresh);
 }
