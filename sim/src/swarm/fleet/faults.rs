@@ -82,17 +82,7 @@ impl Fleet {
             | Fault::MuteControl
             | Fault::CutData => self.cut(fault, node, until),
             Fault::Clog => self.clog(node, lasts_ms),
-            Fault::ClockJump => {
-                // A broker believes a jump that has lasted an hour, and then rightly expires offsets and producers.
-                let far = if self.plan.has(&[Fault::Hibernate]) {
-                    HOUR_MS
-                } else {
-                    DECADE_MS
-                };
-                self.machines[node].wall_offset_ms =
-                    pick(&mut self.net.prng, &[-far, -90_000, 0, 90_000, far]);
-                self.has_clock_jumped = true;
-            }
+            Fault::ClockJump => self.jump_clock(node),
             Fault::Elect => self.elect(node, ElectionKind::Preferred),
             Fault::ElectUnclean => self.elect(node, ElectionKind::Unclean),
             // The operator's Kafka client sends these.
@@ -216,6 +206,18 @@ impl Fleet {
             let until = self.net.within_us(lasts_ms * 1_000);
             self.net.block(plane, path, until);
         }
+    }
+
+    fn jump_clock(&mut self, node: usize) {
+        // A broker believes a jump that has lasted an hour, and then rightly expires offsets and producers.
+        let far = if self.plan.has(&[Fault::Hibernate]) {
+            HOUR_MS
+        } else {
+            DECADE_MS
+        };
+        self.machines[node].wall_offset_ms =
+            pick(&mut self.net.prng, &[-far, -90_000, 0, 90_000, far]);
+        self.has_clock_jumped = true;
     }
 
     fn elect(&mut self, node: usize, kind: ElectionKind) {
