@@ -29,6 +29,8 @@ MANY = {"topic": "many", "partitions": 64, "connections": 64}
 BULK = {"partitions": 6, "connections": 6, "batch-records": 512, "depth": 2}
 # A catch-up that takes longer is a failure, not a figure.
 CATCH_UP_SECONDS_MAX = 120
+# A disk absorbs a burst and then stalls while it empties its cache. Each side starts after a rest of a second for so many MiB.
+REST_MIB_PER_S = 100
 
 
 def spread(values):
@@ -130,6 +132,7 @@ def catch_up(cluster, mebibytes, meanwhile):
     missed, results = 0, []
     while missed < mebibytes:
         missed += generate(address, fields, 0.25)["books"]["held"] * 1024 / MIB
+    rest(mebibytes)
     began = time.monotonic()
     node.spawn()
     wait_until("the node has caught up", lambda: results.append(meanwhile()) or all(in_sync()), CATCH_UP_SECONDS_MAX, 0)
@@ -137,17 +140,14 @@ def catch_up(cluster, mebibytes, meanwhile):
     node.wait_ready()
     cluster.wait_in_sync()
     cluster.ask("DeleteTopics", topics=[{"name": fields["topic"]}], timeout_ms=30_000)
-    settle(cluster)
+    rest(mebibytes)
     return rate, results
 
 
-def settle(cluster):
-    """Waits a few seconds for the files of a deleted topic to go, so that their removal does not slow the other side."""
-    sizes = []
-    while len(sizes) < 2 or (sizes[-1] != sizes[-2] and len(sizes) < 8):
-        time.sleep(0.5)
-        os.sync()
-        sizes.append(subprocess.run(["du", "-sm", *(node.data for node in cluster.nodes)], capture_output=True).stdout)
+def rest(mebibytes):
+    """Keeps earlier writes and the removal of files from slowing the next run."""
+    os.sync()
+    time.sleep(mebibytes / REST_MIB_PER_S)
 
 
 def copy(source, target, mebibytes, flag):
@@ -161,6 +161,7 @@ def copy(source, target, mebibytes, flag):
 def r3(home, plan):
     sides = {"catch-up": [], "copy": []}
     copy("/dev/urandom", home / "original", plan.mebibytes, "fullblock")
+    rest(plan.mebibytes)
     with rapidmq(home) as cluster:
         for _ in range(plan.rounds):
             sides["copy"].append(copy(home / "original", home / "copy", plan.mebibytes, "direct"))
@@ -175,7 +176,7 @@ def r4(home, plan):
         address = prepare(cluster, MANY)
         for _ in range(plan.rounds):
             # The end of a catch-up is not known in advance, so both sides consist of equally many short runs.
-            rate, reports = catch_up(cluster, plan.mebibytes // 2, lambda: load(address, MANY, 0.5))
+            rate, reports = catch_up(cluster, plan.mebibytes // 4, lambda: load(address, MANY, 0.5))
             rates.append(rate)
             sides["during a catch-up"].append(p99(reports))
             sides["in sync"].append(p99([load(address, MANY, 0.5) for _ in reports]))
@@ -188,12 +189,13 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("figures", nargs="*", type=str.lower, help="any of r1 r2 r3 r4; all by default")
     parser.add_argument("--smoke", action="store_true", help="one short round, whose figures mean nothing")
+    parser.add_argument("--directory", default=ROOT / "target", help="where the nodes keep their data; target/ by default")
     plan = parser.parse_args()
     if set(plan.figures) - set(figures):
         parser.error(f"the figures are {', '.join(figures)}")
     plan.rounds, plan.seconds, plan.mebibytes = (1, 0.3, 32) if plan.smoke else (ROUNDS, 2, 2048)
     for name in plan.figures or figures:
-        with tempfile.TemporaryDirectory(dir=ROOT / "target") as home:
+        with tempfile.TemporaryDirectory(dir=plan.directory) as home:
             figures[name](pathlib.Path(home), plan)
 
 
