@@ -64,6 +64,15 @@ pub enum Io {
     },
 }
 
+/// How a file gets its new space. It reads as zeros either way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Zeros {
+    /// They are written, so that a later durable write needs no commit of the file system's journal.
+    Written,
+    /// The space is only reserved, if the file system can do that. This halves the load on the device.
+    Reserved,
+}
+
 /// Operations on names and sizes; all durable (including directory entries) when reported done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FileOp {
@@ -93,6 +102,8 @@ pub enum FileOp {
         file: FileKey,
         /// Multiple of 4096.
         len: u64,
+        /// How the zeros are made.
+        zeros: Zeros,
     },
     /// Write a small derived file whole: temporary name, flush, rename, flush directory.
     Replace {

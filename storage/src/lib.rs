@@ -50,7 +50,7 @@ pub use compact::compact;
 pub use disk::{IoError, Workshop};
 pub use ids::{FileKey, IoId, LogId};
 pub use io::alarm::{Alarm, SpaceLevel, SpaceLimit, SpaceLimits, StallLimits};
-pub use io::{FileOp, Io, IoOutcome};
+pub use io::{FileOp, Io, IoOutcome, Zeros};
 pub use log::{
     Admit, Compaction, Durability, Election, Gap, Health, LogConfig, LogSummary, ORIGIN_BYTES_MAX,
     Origin, ReadOutcome, Refusal, ReplicaRead, Role, TimeLookup,

@@ -232,6 +232,7 @@ impl Shard {
         );
         let committed = leader.stored.min(bounds.stored_upto);
         self.store.commit(log, committed);
+        self.store.note_leader_high(log, leader.stored);
         self.store.allow_purge(log, leader.cleaned);
         if committed == leader.stored {
             self.store.clear_health(log);

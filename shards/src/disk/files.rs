@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use crossbeam_channel::Sender;
-use storage::{FileKey, FileOp, IoError, IoId, IoOutcome, compact};
+use storage::{FileKey, FileOp, IoError, IoId, IoOutcome, Zeros, compact};
 
 mod growth;
 mod together;
@@ -118,11 +118,11 @@ fn attempt(root: &Path, op: &FileOp, target: &Target) -> io::Result<Done> {
             let len = opened.metadata()?.len();
             Ok((IoOutcome::Done { len }, Some((*file, Arc::new(opened)))))
         }
-        FileOp::Extend { len, .. } => {
+        FileOp::Extend { len, zeros, .. } => {
             let Target::Open(file) = target else {
                 return Err(io::ErrorKind::NotFound.into());
             };
-            extend(file, *len)?;
+            extend(file, *len, *zeros)?;
             done(*len)
         }
         FileOp::Replace { path, contents } => {
@@ -268,9 +268,9 @@ fn open(root: &Path, path: &str) -> io::Result<File> {
     open_direct(&resolve(root, path)?, &mut File::options())
 }
 
-/// Writes zeros from the present end to `len`, then flushes.
-fn extend(file: &Arc<File>, len: u64) -> io::Result<()> {
-    let mut growth = Growth::of_open(file, len)?;
+/// Adds zeros from the present end to `len`, then flushes.
+fn extend(file: &Arc<File>, len: u64, zeros: Zeros) -> io::Result<()> {
+    let mut growth = Growth::of_open(file, len, zeros)?;
     growth.lay_out();
     growth.finish(File::sync_all).map(drop)
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::time::Instant;
-use storage::{FileKey, FileOp, Io, IoError, IoId, IoOutcome};
+use storage::{FileKey, FileOp, Io, IoError, IoId, IoOutcome, Zeros};
 
 use super::files::FileThread;
 use super::{DirectDisk, io_error};
@@ -183,6 +183,7 @@ fn an_unknown_file_fails_without_a_system_call(driver: Driver) {
     let extend = desk.file(FileOp::Extend {
         file: FileKey(1),
         len: 4096,
+        zeros: Zeros::Written,
     });
     assert!(matches!(extend, IoOutcome::Failed(IoError::NotFound)));
     let open = desk.file(FileOp::Open {
@@ -198,6 +199,7 @@ fn a_file_is_extended_closed_opened_and_removed(driver: Driver) {
     let extended = desk.file(FileOp::Extend {
         file: FileKey(1),
         len: 12288,
+        zeros: Zeros::Written,
     });
     assert!(matches!(extended, IoOutcome::Done { len: 12288 }));
     desk.file(FileOp::Close { file: FileKey(1) });
@@ -361,6 +363,7 @@ fn files_that_grow_are_not_overtaken_by_what_is_asked_after_them(driver: Driver)
     let grow = files.map(|number| FileOp::Extend {
         file: FileKey(number),
         len: 16_384,
+        zeros: Zeros::Written,
     });
     let outcomes = all(&mut desk, grow.collect());
     let is_long = |outcome: &IoOutcome| matches!(outcome, IoOutcome::Done { len: 16_384 });

@@ -189,7 +189,7 @@ impl MemoryIo {
                 self.begin(file, path);
                 len
             }
-            FileOp::Extend { file, len } => {
+            FileOp::Extend { file, len, .. } => {
                 assert_blocks(len);
                 let (used, capacity) = (self.used(disk), self.capacity);
                 let (disk, path) = self.file(disk, file);

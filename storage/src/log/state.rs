@@ -96,6 +96,8 @@ pub(crate) struct Replica {
     pub(crate) cleaned_upto: Offset,
     /// Every replica has compacted the offsets below this one.
     pub(crate) purge_upto: Offset,
+    /// The high watermark of the leader that it last followed.
+    pub(crate) leader_high: Offset,
 }
 
 impl Replica {

@@ -12,9 +12,9 @@ use super::{BLOCK, Segments};
 use crate::format::layout::segment_path;
 use crate::format::segment::FIRST_GROUP_POSITION;
 use crate::ids::{FileKey, SegmentAt};
-use crate::io::FileOp;
 use crate::io::outbox::Purpose;
 use crate::io::space::FreeSpace;
+use crate::io::{FileOp, Zeros};
 use crate::log::state::Log;
 use crate::log::table::Logs;
 use crate::shared::Shared;
@@ -28,6 +28,9 @@ const RATE_MS_MIN: u64 = 10_000;
 
 /// The maximum size of the first extent, because a flush waits for it.
 const FIRST_EXTENT_BYTES_MAX: u64 = 8 << 20;
+
+/// The maximum size of an extent that is only reserved. Its rest makes large appends slower once the follower is in sync.
+const RESERVED_EXTENT_BYTES_MAX: u64 = 16 << 20;
 
 impl Segments {
     /// Extends the file before it runs out of zeroed space, so that writes need not wait.
@@ -60,6 +63,10 @@ impl Segments {
 
     fn extent_of(&self, space: &FreeSpace, now: Now, log: &Log) -> u64 {
         let (extent_min, extent_max) = self.extent_bytes;
+        let extent_max = match log.zeros() {
+            Zeros::Written => extent_max,
+            Zeros::Reserved => RESERVED_EXTENT_BYTES_MAX.clamp(extent_min, extent_max),
+        };
         match space.is_reclaiming() {
             true => extent_min,
             false => (log.write_rate(now) * EXTENT_SECONDS).clamp(extent_min, extent_max),
@@ -70,6 +77,7 @@ impl Segments {
         if !shared.space.may_allocate() {
             return shared.space.park_log(at.log);
         }
+        let zeros = shared.logs.live(at.log).zeros();
         let segment = shared.logs.live_segment(at);
         let Some(file) = segment.file else {
             invariant!("only an open file is extended")
@@ -87,7 +95,7 @@ impl Segments {
         self.open_files.begin_use(file);
         shared.outbox.file(
             Purpose::SegmentExtend(at, file),
-            FileOp::Extend { file, len },
+            FileOp::Extend { file, len, zeros },
         );
     }
 
@@ -179,6 +187,16 @@ impl Log {
             .max(self.next_group_bytes());
         // The last block stays unused, so recovery can recognise a truncated file.
         (FIRST_GROUP_POSITION + extent + BLOCK).next_multiple_of(BLOCK)
+    }
+
+    /// Writing zeros at the rate of a catch-up would delay the device's other writes several times as much as the catch-up does.
+    fn zeros(&self) -> Zeros {
+        match &self.replica {
+            Some(replica) if !replica.is_leader && self.log_end < replica.leader_high => {
+                Zeros::Reserved
+            }
+            Some(_) | None => Zeros::Written,
+        }
     }
 
     /// Bytes per second written to the newest segment lately.

@@ -144,6 +144,19 @@ impl Store {
         }
     }
 
+    /// Notes the leader's high watermark. A follower below it is catching up, and no producer waits for its writes.
+    pub fn note_leader_high(&mut self, id: LogId, high: Offset) {
+        if let Some(replica) = self
+            .shared
+            .logs
+            .get_mut(&id)
+            .and_then(|log| log.replica.as_mut())
+        {
+            debug_assert!(!replica.is_leader, "a leader has its own watermark");
+            replica.leader_high = high;
+        }
+    }
+
     /// Reads at least one batch for a follower, regardless of the high watermark. The batches are not copied.
     pub fn read_for_replica(
         &mut self,

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::limits::BLOCK_BYTES;
+use storage::Zeros;
 use storage::io::HEAD_BYTES_MAX;
 
 use super::open_direct;
@@ -69,11 +70,11 @@ impl Growth {
             made: Some(path.to_owned()),
             failure: None,
         };
-        growth.reserved()
+        growth.reserved(Zeros::Written)
     }
 
     /// Starts growing an open file, unless it is long enough.
-    pub(super) fn of_open(file: &Arc<File>, len: u64) -> io::Result<Self> {
+    pub(super) fn of_open(file: &Arc<File>, len: u64, zeros: Zeros) -> io::Result<Self> {
         let before = file.metadata()?.len();
         let growth = Self {
             file: Arc::clone(file),
@@ -84,11 +85,11 @@ impl Growth {
             made: None,
             failure: None,
         };
-        growth.reserved()
+        growth.reserved(zeros)
     }
 
-    fn reserved(self) -> io::Result<Self> {
-        match self.reserve() {
+    fn reserved(mut self, zeros: Zeros) -> io::Result<Self> {
+        match self.reserve(zeros) {
             Ok(()) => Ok(self),
             Err(error) => {
                 self.undo();
@@ -99,14 +100,19 @@ impl Growth {
 
     /// Sets the length and, if supported, reserves extents to limit fragmentation. A write past the
     /// end blocks the file's other writers until it completes; a write inside does not.
-    fn reserve(&self) -> io::Result<()> {
+    fn reserve(&mut self, zeros: Zeros) -> io::Result<()> {
         if self.is_laid_out() {
             return Ok(());
         }
         let keep = rustix::fs::FallocateFlags::KEEP_SIZE;
         let wanted = self.len - self.position;
         match rustix::fs::fallocate(&*self.file, keep, self.position, wanted) {
-            Ok(()) => self.file.set_len(self.len),
+            Ok(()) => {
+                if zeros == Zeros::Reserved {
+                    self.position = self.len;
+                }
+                self.file.set_len(self.len)
+            }
             // Without `fallocate` the file grows as it is filled. A sparse file could run out of
             // space later.
             Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => Ok(()),

@@ -247,7 +247,9 @@ fn begin(root: &Path, request: &FileRequest) -> io::Result<Growth> {
             },
             _,
         ) => begin_create(root, path, *len, head.clone()),
-        (FileOp::Extend { len, .. }, Target::Open(file)) => Growth::of_open(file, *len),
+        (FileOp::Extend { len, zeros, .. }, Target::Open(file)) => {
+            Growth::of_open(file, *len, *zeros)
+        }
         (op, _) => {
             let message = format!("{op:?} does not make a file grow");
             Err(io::Error::other(message))

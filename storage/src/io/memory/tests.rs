@@ -8,7 +8,7 @@ use model::prng::Prng;
 use super::MemoryIo;
 use crate::disk::{Disk, IoError, MemoryDisk};
 use crate::ids::{FileKey, IoId};
-use crate::io::{FileOp, Io, IoOutcome};
+use crate::io::{FileOp, Io, IoOutcome, Zeros};
 
 const FILE: FileKey = FileKey(1);
 const BLOCK: u32 = 4_096;
@@ -63,6 +63,11 @@ impl Rig {
     }
 }
 
+fn extend(len: u64) -> FileOp {
+    let (file, zeros) = (FILE, Zeros::Written);
+    FileOp::Extend { file, len, zeros }
+}
+
 fn create(path: &str, blocks: u32) -> FileOp {
     FileOp::Create {
         file: FILE,
@@ -111,7 +116,7 @@ fn a_file_that_is_removed_while_it_is_open_lives_until_it_is_closed() {
     assert_eq!(rig.disk, MemoryDisk::new());
     assert!(matches!(rig.perform(write()), IoOutcome::Written));
     let len = u64::from(6 * BLOCK);
-    rig.file(FileOp::Extend { file: FILE, len }).unwrap();
+    rig.file(extend(len)).unwrap();
     rig.file(FileOp::Close { file: FILE }).unwrap();
     let read = rig.read(other, 4_096, 8 * BLOCK);
     assert_eq!((read.len(), read[0]), (5 * 4_096, 7));
@@ -130,10 +135,7 @@ fn a_full_file_system_refuses_whatever_needs_room_and_changes_nothing() {
     let contents = Bytes::from(vec![1; 9_000]);
     let refused = [
         create("g", 3),
-        FileOp::Extend {
-            file: FILE,
-            len: u64::from(7 * BLOCK),
-        },
+        extend(u64::from(7 * BLOCK)),
         FileOp::Replace { path, contents },
     ];
     for op in refused {
@@ -142,7 +144,7 @@ fn a_full_file_system_refuses_whatever_needs_room_and_changes_nothing() {
     assert_eq!(rig.free(), u64::from(2 * BLOCK));
     assert_eq!(rig.disk, before);
     let len = u64::from(6 * BLOCK);
-    assert_eq!(rig.file(FileOp::Extend { file: FILE, len }), Ok(len));
+    assert_eq!(rig.file(extend(len)), Ok(len));
     assert_eq!(rig.free(), 0);
 }
 

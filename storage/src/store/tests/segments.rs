@@ -6,9 +6,9 @@ use model::prng::Prng;
 use super::world::{EPOCH_MS, World, small_config};
 use crate::buffers::ReadBudget;
 use crate::ids::LogId;
-use crate::io::{FileOp, Io};
+use crate::io::{FileOp, Io, Zeros};
 use crate::journal::drain::FULL_MAX;
-use crate::log::{LogConfig, ReadOutcome};
+use crate::log::{LogConfig, ReadOutcome, ReplicaRead, Role};
 use crate::recovery::recover;
 use crate::store::StoreConfig;
 
@@ -534,5 +534,32 @@ fn the_first_records_of_a_segment_are_no_rate_to_prepare_a_minute_for() {
     for path in paths(&world, ".seg") {
         let len = world.disk.contents(&path).unwrap().len();
         assert!(len <= 160 << 10, "{path} has {len} bytes");
+    }
+}
+
+#[test]
+fn only_a_follower_below_the_watermark_reserves_space_without_writing_it() {
+    for (high, wanted) in [(1_000, Zeros::Reserved), (0, Zeros::Written)] {
+        let (mut leader, mut world) = (World::new(), World::new());
+        let (source, id) = (leader.log(0), world.log(0));
+        world.store.set_role(id, Role::Follower);
+        world.store.note_leader_high(id, Offset::new(high));
+        while !world.pending.iter().any(is_extension) {
+            let from = leader.append(source, 1, 40_000).base_offset;
+            let ReplicaRead::Ready { records, .. } =
+                leader.store.read_for_replica(leader.now, source, from, 1)
+            else {
+                panic!("the newest batch is in memory");
+            };
+            world
+                .store
+                .append_replicated(world.now, id, &records[0], LeaderEpoch::new(0))
+                .unwrap();
+            world.round();
+            complete_all_but_extensions(&mut world);
+        }
+        assert!(
+            matches!(world.pending[0], Io::File { op: FileOp::Extend { zeros, .. }, .. } if zeros == wanted)
+        );
     }
 }

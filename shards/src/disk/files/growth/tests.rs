@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rustix::fs::{MemfdFlags, SealFlags, fcntl_add_seals, memfd_create};
+use storage::Zeros;
 use storage::io::HEAD_BYTES_MAX;
 
 use super::{FILL_BYTES, Growth, zeros};
@@ -18,7 +19,7 @@ fn memory_file(seals: SealFlags) -> Arc<File> {
 
 /// Lays out an open file up to `len`.
 fn fill(file: &Arc<File>, len: u64) -> std::io::Result<()> {
-    let mut growth = Growth::of_open(file, len)?;
+    let mut growth = Growth::of_open(file, len, Zeros::Written)?;
     growth.lay_out();
     growth.finish(|_| Ok(())).map(drop)
 }
@@ -46,7 +47,7 @@ fn a_file_that_gets_no_room_keeps_its_length() {
 fn a_file_that_is_not_flushed_keeps_its_length() {
     let file = memory_file(SealFlags::empty());
     file.set_len(8192).unwrap();
-    let mut growth = Growth::of_open(&file, 1 << 20).unwrap();
+    let mut growth = Growth::of_open(&file, 1 << 20, Zeros::Written).unwrap();
     growth.lay_out();
     let flush = |_: &File| Err(std::io::ErrorKind::Other.into());
     growth.finish(flush).unwrap_err();
@@ -102,4 +103,16 @@ fn a_write_of_zeros_is_bounded() {
         assert_eq!(zeros.len(), wanted.min(FILL_BYTES));
         assert!(zeros.bytes().iter().all(|byte| *byte == 0));
     }
+}
+
+#[test]
+fn reserved_space_reads_as_zeros_without_a_write() {
+    let file = memory_file(SealFlags::empty());
+    file.write_all_at(&[7; 4096], 0).unwrap();
+    let growth = Growth::of_open(&file, 12_288, Zeros::Reserved).unwrap();
+    assert!(!growth.is_unfinished());
+    growth.finish(|_| Ok(())).unwrap();
+    let mut read = [1; 12_288];
+    file.read_exact_at(&mut read, 0).unwrap();
+    assert_eq!(read.split_at(4096), (&[7; 4096][..], &[0; 8192][..]));
 }

@@ -72,7 +72,7 @@ fn a_file_that_cannot_be_written_fails_alone_and_goes_back(driver: Driver) {
     let read_only = memfd_create("read_only", MemfdFlags::ALLOW_SEALING).unwrap();
     let read_only = Arc::new(File::from(read_only));
     read_only.set_len(8192).unwrap();
-    let refused = Growth::of_open(&read_only, 65_536).unwrap();
+    let refused = Growth::of_open(&read_only, 65_536, storage::Zeros::Written).unwrap();
     fcntl_add_seals(&*read_only, SealFlags::WRITE).unwrap();
     let mut growths = vec![refused];
     growths.extend((1..5).map(|number| new_file(root.path(), number, 77_824)));
