@@ -133,7 +133,7 @@ pub struct MetadataView {
     pub brokers: Vec<BrokerEndpoint>,
     /// The other registered brokers.
     pub fenced: Vec<BrokerEndpoint>,
-    /// Those of `fenced` that served until a moment ago.
+    /// Those of `fenced` whose process has ended a moment ago.
     pub leaving: Vec<BrokerEndpoint>,
     /// One entry per topic asked for.
     pub topics: Vec<(TopicKey, Result<TopicView, MetadataError>)>,

@@ -15,7 +15,7 @@ use model::time::Now;
 
 use super::{Due, Shard};
 use crate::deadlines::TimerId;
-use crate::metadata::{BrokerEpoch, Image};
+use crate::metadata::{BrokerEpoch, BrokerState, Image, Standing};
 
 /// How long requests wait for the controller's verdict. It usually comes within 20 ms, an election included.
 const HOLD_MAX: Duration = Duration::from_millis(500);
@@ -23,7 +23,7 @@ const HOLD_MAX: Duration = Duration::from_millis(500);
 /// Requests that wait. Further ones get the old leaders, and their clients ask again.
 const HELD_MAX: usize = 16_384;
 
-/// How long a fenced broker stays in the list of brokers. librdkafka asks once a second while a leader is down.
+/// How long a broker that has ended stays in the list of brokers. librdkafka asks once a second while a leader is down.
 const LISTED_FOR: Duration = Duration::from_secs(2);
 
 /// The brokers that are leaving.
@@ -35,16 +35,6 @@ pub(super) struct Departures {
     awaited: BTreeMap<BrokerId, TimerId>,
     held: Vec<(Origin, TopicFilter)>,
     listed: Vec<BrokerId>,
-}
-
-impl Departures {
-    /// Names the brokers that were fenced a moment ago.
-    pub(super) fn complete(&self, view: &mut MetadataView) {
-        let is_leaving =
-            |id| self.listed.contains(&id) && view.brokers.iter().all(|one| one.id != id);
-        let leaving = view.fenced.iter().filter(|one| is_leaving(one.id));
-        view.leaving = leaving.cloned().collect();
-    }
 }
 
 impl Shard {
@@ -76,6 +66,20 @@ impl Shard {
             return self.reply_metadata(origin, &filter);
         }
         held.push((origin, filter));
+    }
+
+    /// Names the brokers that have ended a moment ago. One that is only silent must vanish at once, because that makes
+    /// franz-go give up the connections on which it waits.
+    pub(super) fn name_leavers(&self, view: &mut MetadataView) {
+        let has_ended =
+            |state: &BrokerState| state.standing == Standing::Stopped || self.is_suspect(state);
+        let is_leaving = |id| {
+            self.departures.listed.contains(&id)
+                && self.image.broker(id).is_some_and(has_ended)
+                && view.brokers.iter().all(|one| one.id != id)
+        };
+        let leaving = view.fenced.iter().filter(|one| is_leaving(one.id));
+        view.leaving = leaving.cloned().collect();
     }
 
     /// Compares the new image with the one before it.
@@ -131,9 +135,11 @@ impl Shard {
     }
 
     fn is_suspect_active(&self, broker: BrokerId) -> bool {
-        let state = self.image.broker(broker).filter(|state| state.is_active());
-        state.is_some_and(|state| {
-            self.departures.suspected.get(&broker) == Some(&state.registered_at)
-        })
+        let state = self.image.broker(broker);
+        state.is_some_and(|state| state.is_active() && self.is_suspect(state))
+    }
+
+    fn is_suspect(&self, state: &BrokerState) -> bool {
+        self.departures.suspected.get(&state.id()) == Some(&state.registered_at)
     }
 }

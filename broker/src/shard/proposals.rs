@@ -339,7 +339,7 @@ impl Shard {
         if let Some(routes) = self.newer_routes() {
             routes.correct(&mut view);
         }
-        self.departures.complete(&mut view);
+        self.name_leavers(&mut view);
         self.reply(origin, TopicReply::Described(view));
     }
 }

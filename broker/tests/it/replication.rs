@@ -680,6 +680,16 @@ fn metadata_waits_for_the_successor_of_a_dead_leader_and_lists_that_for_two_more
 }
 
 #[test]
+fn metadata_lists_a_broker_that_has_stopped_but_not_one_that_is_silent() {
+    for (standing, leaving) in [(Standing::Stopped, vec![id(0)]), (Standing::Fenced, vec![])] {
+        let mut trio = Trio::new();
+        trio.set_standing(0, standing);
+        let ticket = describe(&mut trio);
+        assert_eq!(described(&mut trio, ticket), Some((Some(id(1)), leaving)));
+    }
+}
+
+#[test]
 fn false_suspicion_delays_metadata_once_and_for_half_a_second() {
     let mut trio = Trio::new();
     let unchanged = Some((Some(id(0)), vec![]));
