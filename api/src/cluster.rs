@@ -14,6 +14,7 @@ use crate::error::MetadataError;
 use crate::invitation::{InviteError, Invited};
 use crate::metadata::BrokerEndpoint;
 use crate::mirror::MirrorChange;
+use crate::moves::{Moving, Reassignment};
 use crate::replication::{Elected, ElectionError, Pulse, UncleanElection, UncleanPlan};
 
 /// Cluster commands.
@@ -33,6 +34,10 @@ pub enum ClusterCommand {
     Elect(Option<Vec<(String, PartitionId)>>),
     /// Plans or carries out an election that may lose records.  Reply: [`ClusterReply::ElectedUnclean`].
     ElectUnclean(Box<UncleanElection>),
+    /// Starts and cancels moves; each succeeds or fails on its own.  Reply: [`ClusterReply::Reassigned`].
+    Reassign(Box<Reassignment>),
+    /// Lists the running moves.  Reply: [`ClusterReply::Moves`].
+    Moves,
 }
 
 /// Replies to cluster commands.
@@ -52,6 +57,10 @@ pub enum ClusterReply {
     Elected(Result<Vec<Elected>, MetadataError>),
     /// To `ElectUnclean`. The plan was carried out if the request had a hash.
     ElectedUnclean(Result<Box<UncleanPlan>, ElectionError>),
+    /// To `Reassign`, in the order of the request.
+    Reassigned(Result<Vec<Result<(), MetadataError>>, MetadataError>),
+    /// To `Moves`, by topic and partition.
+    Moves(Result<Vec<Moving>, MetadataError>),
 }
 
 /// The client attributes that telemetry subscriptions match.
@@ -115,6 +124,8 @@ impl ClusterCommand {
             Self::Mirror(_) => ClusterReply::Mirrored(Err(error)),
             Self::Pulse => ClusterReply::Pulse(Err(error)),
             Self::Elect(_) => ClusterReply::Elected(Err(error)),
+            Self::Reassign(_) => ClusterReply::Reassigned(Err(error)),
+            Self::Moves => ClusterReply::Moves(Err(error)),
             Self::ElectUnclean(_) => {
                 ClusterReply::ElectedUnclean(Err(ElectionError::Metadata(error)))
             }

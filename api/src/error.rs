@@ -243,6 +243,9 @@ pub enum MetadataError {
     /// Manual assignment is malformed or names unknown brokers.
     #[error("invalid replica assignment: {0}")]
     InvalidAssignment(String),
+    /// There is no move to cancel.
+    #[error("the partition is not moving")]
+    NotMoving,
     /// Unknown key or bad value.
     #[error("{0}")]
     InvalidConfig(String),

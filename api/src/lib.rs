@@ -23,6 +23,7 @@ pub mod invitation;
 pub mod login;
 pub mod metadata;
 pub mod mirror;
+pub mod moves;
 pub mod operator;
 pub mod partition;
 pub mod problem;

@@ -16,6 +16,7 @@ pub mod image;
 mod internal;
 pub mod membership;
 mod mirrors;
+mod moves;
 pub mod names;
 mod owners;
 pub mod placement;
@@ -56,7 +57,8 @@ pub use plan::{
 pub use quotas::{QuotaSetting, QuotaTable, plan_quotas};
 pub use replicas::{
     DAMAGE_MAX, Damage, Election, ElectionKind, Fitness, KeyRange, PartitionChange,
-    PartitionRequest, PartitionState, REQUESTS_MAX, Registration, ReplicaCommand,
+    PartitionRequest, PartitionState, REQUESTS_MAX, Registration, ReplicaCommand, RunningMove,
+    Targets,
 };
 pub use routes::Routes;
 pub use settings::{TimestampType, TopicSettings};

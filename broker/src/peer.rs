@@ -13,6 +13,7 @@ mod link;
 pub mod message;
 pub(crate) mod pace;
 pub(crate) mod ration;
+pub(crate) mod throttle;
 
 #[cfg(test)]
 mod tests;

@@ -26,6 +26,7 @@ mod links;
 mod login;
 mod lookup;
 mod mirror;
+mod moves;
 mod notary;
 mod producer_ids;
 mod proposals;
@@ -37,6 +38,7 @@ mod reports;
 mod roles;
 mod stop;
 mod survey;
+mod throttle;
 mod transactions;
 
 use std::collections::VecDeque;
@@ -370,20 +372,7 @@ impl Shard {
         match command {
             Command::Partition(command) => self.handle_partition_command(now, origin, command),
             Command::Topic(command) => self.handle_topic_command(now, origin, command),
-            Command::Cluster(ClusterCommand::Quorum) => self.ask_quorum(now, origin),
-            Command::Cluster(ClusterCommand::Invite(ttl)) => self.invite(now, origin, ttl),
-            Command::Cluster(ClusterCommand::Mirror(change)) => {
-                self.change_mirror(now, origin, change)
-            }
-            Command::Cluster(ClusterCommand::Pulse) => self.take_pulse(now, origin),
-            Command::Cluster(ClusterCommand::Elect(all)) => self.elect_preferred(now, origin, all),
-            Command::Cluster(ClusterCommand::ElectUnclean(wanted)) => {
-                self.elect_unclean(now, origin, *wanted)
-            }
-            Command::Cluster(ClusterCommand::Telemetry(client)) => {
-                let plan = telemetry::plan(&self.image, &client, self.prng.bytes16());
-                self.reply(origin, ClusterReply::Telemetry(Ok(plan)));
-            }
+            Command::Cluster(command) => self.handle_cluster_command(now, origin, command),
             Command::Config(command) => self.handle_config_command(now, origin, command),
             Command::Group(command) => self.handle_group_command(now, origin, command),
             Command::Coordinator(command) => {
@@ -399,6 +388,25 @@ impl Shard {
             Command::Login(command) => self.handle_login_command(now, origin, command),
             Command::Producer(ProducerCommand::InitId) => {
                 self.want_producer_id(now, (origin, None));
+            }
+        }
+    }
+
+    fn handle_cluster_command(&mut self, now: Now, origin: Origin, command: ClusterCommand) {
+        match command {
+            ClusterCommand::Quorum => self.ask_quorum(now, origin),
+            ClusterCommand::Invite(ttl) => self.invite(now, origin, ttl),
+            ClusterCommand::Mirror(change) => self.change_mirror(now, origin, change),
+            ClusterCommand::Pulse => self.take_pulse(now, origin),
+            ClusterCommand::Elect(all) => self.elect_preferred(now, origin, all),
+            ClusterCommand::ElectUnclean(wanted) => self.elect_unclean(now, origin, *wanted),
+            ClusterCommand::Reassign(wanted) => self.reassign(now, origin, *wanted),
+            ClusterCommand::Moves => {
+                self.reply(origin, ClusterReply::Moves(Ok(self.image.moves())))
+            }
+            ClusterCommand::Telemetry(client) => {
+                let plan = telemetry::plan(&self.image, &client, self.prng.bytes16());
+                self.reply(origin, ClusterReply::Telemetry(Ok(plan)));
             }
         }
     }

@@ -47,8 +47,12 @@ pub(crate) fn reply_to(command: &Command, prng: &mut Prng) -> Option<Reply> {
         Command::Cluster(ClusterCommand::Quorum) => {
             ClusterReply::Quorum(or_metadata(fails, quorum)).into()
         }
+        Command::Cluster(ClusterCommand::Reassign(wanted)) => {
+            ClusterReply::Reassigned(or_metadata(fails, || vec![Ok(()); wanted.moves.len()])).into()
+        }
         Command::Cluster(
             asked @ (ClusterCommand::Pulse
+            | ClusterCommand::Moves
             | ClusterCommand::Elect(_)
             | ClusterCommand::ElectUnclean(_)),
         ) => asked.refused(MetadataError::TimedOut).into(),

@@ -282,6 +282,7 @@ pub(crate) fn metadata(error: &MetadataError) -> Code {
         MetadataError::InvalidPartitions(_) => Code::InvalidPartitions,
         MetadataError::InvalidReplicationFactor(_) => Code::InvalidReplicationFactor,
         MetadataError::InvalidAssignment(_) => Code::InvalidReplicaAssignment,
+        MetadataError::NotMoving => Code::NoReassignmentInProgress,
         MetadataError::InvalidConfig(_) => Code::InvalidConfig,
         MetadataError::InvalidRequest(_) => Code::InvalidRequest,
         MetadataError::Policy(_) | MetadataError::LimitReached(_) => Code::PolicyViolation,

@@ -131,7 +131,7 @@ pub(crate) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         ApiKey::WriteTxnMarkers => write_txn_markers::start(call, request),
         ApiKey::ElectLeaders => in_turn(call, request, elect_leaders::start),
         ApiKey::AlterPartitionReassignments => in_turn(call, request, alter_reassignments::start),
-        ApiKey::ListPartitionReassignments => list_reassignments::start(call, request),
+        ApiKey::ListPartitionReassignments => in_turn(call, request, list_reassignments::start),
         ApiKey::GetTelemetrySubscriptions => {
             in_turn(call, request, get_telemetry_subscriptions::start)
         }

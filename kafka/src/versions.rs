@@ -258,9 +258,8 @@ pub const TABLE: &[Api] = &[
     api(ApiKey::IncrementalAlterConfigs, "IncrementalAlterConfigs", (0, 1), Some(1), SMALL)
         .note("of topics, brokers, groups and client metrics"),
     api(ApiKey::AlterPartitionReassignments, "AlterPartitionReassignments", (0, 1), Some(0), BULK)
-        .note("a partition stays on this broker"),
-    api(ApiKey::ListPartitionReassignments, "ListPartitionReassignments", (0, 0), Some(0), BULK)
-        .note("there are none"),
+        .note("the audit log and mirrored topics do not move; see [moving.md](moving.md)"),
+    api(ApiKey::ListPartitionReassignments, "ListPartitionReassignments", (0, 0), Some(0), BULK),
     api(ApiKey::OffsetDelete, "OffsetDelete", (0, 0), None, BULK),
     api(ApiKey::DescribeClientQuotas, "DescribeClientQuotas", (0, 1), Some(1), SMALL),
     api(ApiKey::AlterClientQuotas, "AlterClientQuotas", (0, 1), Some(1), SMALL)

@@ -28,7 +28,7 @@ impl From<&MetadataError> for &'static Kind {
                 INVALID_REPLICATION
             }
             MetadataError::InvalidConfig(_) => INVALID_CONFIG,
-            MetadataError::InvalidRequest(_) => CONTRADICTION,
+            MetadataError::InvalidRequest(_) | MetadataError::NotMoving => CONTRADICTION,
             MetadataError::Policy(_) => OWN_TOPIC,
             MetadataError::UnknownCredential | MetadataError::UnacceptableCredential(_) => {
                 CONTRADICTION

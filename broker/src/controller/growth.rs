@@ -15,8 +15,10 @@ pub(super) const ADDING_MAX: usize = 128;
 
 /// The replicas to add now.
 pub(super) fn plan(image: &Image) -> Vec<(TopicPartition, BrokerId)> {
-    // A copy that cannot advance must not hold up the others.
-    let copied = image.partitions().filter(|(_, state)| has_source(state));
+    // A copy that cannot advance must not hold up the others, and neither must a throttled move.
+    let copied = image
+        .partitions()
+        .filter(|(_, state)| has_source(state) && state.moving.is_none());
     let adding = copied
         .flat_map(|(_, state)| &state.adding)
         .filter(|broker| image.is_active(**broker))
@@ -31,6 +33,7 @@ pub(super) fn plan(image: &Image) -> Vec<(TopicPartition, BrokerId)> {
             topic
                 .records()
                 .filter(move |(_, state)| state.replicas.len() < wanted && has_source(state))
+                .filter(|(_, state)| state.moving.is_none())
         });
         let added = short.filter_map(|(tp, state)| Some((tp, next_replica(image, tp, state)?)));
         added.take(ADDING_MAX.saturating_sub(adding)).collect()

@@ -6,6 +6,7 @@
 //! Invariants: total: every command gives an image, also one that a newer or broken proposer made.
 //! Source: docs/design/metadata.md#state-machine, docs/design/kafka.md#leader-epochs.
 
+mod moves;
 mod replicas;
 
 use std::sync::Arc;

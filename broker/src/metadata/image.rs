@@ -50,6 +50,8 @@ pub struct Image {
     pub(super) producer_id_next: u64,
     pub(super) quotas: QuotaTable,
     pub(super) partitions: u64,
+    /// The partitions whose record has a running move.
+    pub(super) moving: RedBlackTreeSetSync<TopicPartition>,
     pub(super) acls: AclTable,
     pub(super) membership: super::membership::Membership,
     pub(super) owners: Owners,
@@ -365,6 +367,11 @@ impl Image {
             state.is_consistent(),
             "the image holds only consistent records"
         );
+        if state.moving.is_some() {
+            self.moving.insert_mut(tp);
+        } else if !self.moving.is_empty() {
+            self.moving.remove_mut(&tp);
+        }
         if let Some(topic) = self.by_id.get_mut(&tp.topic) {
             Arc::make_mut(topic)
                 .partitions
@@ -389,6 +396,9 @@ impl Image {
         self.by_folded_name.remove_mut(&names::fold(&topic.name));
         self.partitions -= topic.partitions.len() as u64;
         self.owners.remove(topic.id, topic.partitions.len());
+        for (tp, _) in topic.records().filter(|(_, state)| state.moving.is_some()) {
+            self.moving.remove_mut(&tp);
+        }
         self.put_tombstone(topic.id, index);
         debug_assert_eq!(
             self.by_folded_name.size(),

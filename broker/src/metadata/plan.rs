@@ -256,7 +256,7 @@ fn plan_added(
     let width = topic
         .partitions
         .first()
-        .map_or(1, |state| state.replicas.len());
+        .map_or(1, |state| state.target().count());
     if let Some(first) = topic.mirror().and(topic.partitions.first()) {
         // A mirror writes only to partitions of its own broker.
         return Ok((

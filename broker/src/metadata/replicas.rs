@@ -25,8 +25,10 @@ pub struct PartitionState {
     pub replicas: Vec<BrokerId>,
     /// Replicas that were added and have not been in sync yet.
     pub adding: Vec<BrokerId>,
-    /// Replicas that a reassignment will remove. Reserved.
+    /// Replicas that leave when the move ends. The others are its target.
     pub removing: Vec<BrokerId>,
+    /// The running move.
+    pub moving: Option<Box<RunningMove>>,
     /// The in-sync replicas. Their brokers are active.
     pub isr: Vec<BrokerId>,
     /// Replicas that left `isr` while the high watermark could not advance.
@@ -49,6 +51,15 @@ pub struct PartitionState {
     pub keys: Option<KeyRange>,
     /// Whether a second log shares this record. Reserved.
     pub has_side_log: bool,
+}
+
+/// What a record remembers while its partition moves.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct RunningMove {
+    /// The replicas to which a cancellation returns.
+    pub original: Vec<BrokerId>,
+    /// Bytes per second that a broker sends for its moves, and as many that it receives.
+    pub throttle: Option<u64>,
 }
 
 /// A range of key hashes.
@@ -109,6 +120,19 @@ pub enum ReplicaCommand {
     Elect(Vec<Election>),
     /// The controller adds a replica to each of these partitions.
     Grow(Vec<(TopicPartition, BrokerId)>),
+    /// An operator starts and cancels moves.
+    Reassign(Targets),
+}
+
+/// The wanted replicas of partitions.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Targets {
+    /// Each partition with its replicas; `None` cancels its move.
+    pub each: Vec<(TopicPartition, Option<Vec<BrokerId>>)>,
+    /// The throttle of the moves, bytes per second.
+    pub throttle: Option<u64>,
+    /// Refuses a target with another number of replicas.
+    pub keeps_factor: bool,
 }
 
 /// A process and the state of its disk.
@@ -194,6 +218,7 @@ impl PartitionState {
             replicas,
             adding: Vec::new(),
             removing: Vec::new(),
+            moving: None,
             elr: Vec::new(),
             restarted: Vec::new(),
             holed: Vec::new(),
@@ -241,6 +266,14 @@ impl PartitionState {
                 .map_or(self.isr.is_empty(), |leader| self.isr.contains(&leader))
             && (1..=self.replicas.len() - self.adding.len()).contains(&usize::from(self.min_isr))
             && (self.elr.is_empty() || !self.has_min_isr())
+            && self
+                .moving
+                .as_ref()
+                .map_or(self.removing.is_empty(), |moving| {
+                    is_subset(&moving.original, &self.replicas)
+                        && moving.original.iter().any(|one| !self.adding.contains(one))
+                        && self.removing.len() < self.replicas.len()
+                })
     }
 
     /// Sets `min_isr` from `min.insync.replicas`. Call [`Self::settle`] afterwards.

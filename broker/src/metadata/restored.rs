@@ -38,6 +38,7 @@ impl Image {
     pub fn restored(&self, restoring: &Restoring) -> Self {
         let mut image = self.clone();
         image.membership = super::membership::Membership::default();
+        image.moving = rpds::RedBlackTreeSetSync::default();
         for topic in self.topics() {
             match restoring.topics.contains(&topic.id) {
                 true => image.put_topic(restored_topic(topic, restoring)),

@@ -95,7 +95,7 @@ pub fn replication_view(image: &Image) -> ReplicationView {
             let displaced = state
                 .replicas
                 .first()
-                .filter(|first| state.leader != Some(**first));
+                .filter(|first| state.leader != Some(**first) && state.moving.is_none());
             all.not_preferred +=
                 u64::from(displaced.is_some_and(|first| image.may_take_over(*first, tp)));
             // A broker's audit log is down with that broker, which is a problem of its own.
@@ -126,7 +126,9 @@ fn weakness(state: &PartitionState) -> Option<Weakness> {
     } else if !state.holed.is_empty() {
         Some(Weakness::Damaged)
     } else {
-        (state.isr.len() < state.replicas.len()).then_some(Weakness::UnderReplicated)
+        // A move does not weaken its partition.
+        let is_short = !state.original().iter().all(|one| state.isr.contains(one));
+        is_short.then_some(Weakness::UnderReplicated)
     }
 }
 

@@ -22,6 +22,7 @@ use crate::peer::channel::{Channel, SILENCE_TICKS_MAX};
 use crate::peer::message::{Frame, Message, PAYLOAD_BYTES_MAX, Subscribe};
 use crate::peer::pace::TICK;
 use crate::peer::ration::Ration;
+use crate::peer::throttle::Throttle;
 use crate::peer::{Asker, FlowLimits, LinkId, PeerCore, PeerInput, PeerOutput, Severity};
 
 /// Unanswered requests to one core.
@@ -77,6 +78,7 @@ pub(super) struct Peers {
     pub(super) ration: Ration,
     /// The link that last sent catch-up.
     pub(super) last_rationed: Option<LinkId>,
+    pub(super) throttle: Throttle,
     pub(super) channels: BTreeMap<LinkId, Channel>,
     pub(super) routes: BTreeMap<PeerCore, Route>,
     /// Subscriptions that wait until the metadata of both ends agrees.

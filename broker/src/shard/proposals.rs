@@ -62,6 +62,7 @@ pub(super) enum Pending {
     /// With the answer that is given once the change is committed.
     Token(Origin, TokenReply),
     Electing(Origin, Electing),
+    Moves(Origin, Vec<Planned<()>>),
     /// A client describes the metadata quorum.
     Quorum(Origin),
     /// The shard itself wants a block.
@@ -259,6 +260,7 @@ impl Shard {
             Pending::Configs(_, changes)
             | Pending::AclsCreated(_, changes)
             | Pending::Quotas(_, changes)
+            | Pending::Moves(_, changes)
             | Pending::Users(_, changes) => changes.len(),
         };
         if matches!(pending, Pending::ProducerIds) {
@@ -268,7 +270,7 @@ impl Shard {
     }
 
     /// Answers with one outcome per proposed element; an element without one did not happen.
-    fn answer(&mut self, pending: Pending, each: Vec<Result<(), MetadataError>>) {
+    pub(super) fn answer(&mut self, pending: Pending, each: Vec<Result<(), MetadataError>>) {
         let mut each = each.into_iter();
         let mut outcome = || each.next().unwrap_or(Err(MetadataError::TimedOut));
         match pending {
@@ -315,6 +317,9 @@ impl Shard {
                     .into_iter()
                     .map(|acls| result.clone().map(|()| acls));
                 self.reply(origin, AclReply::Deleted(each.collect()));
+            }
+            Pending::Moves(to, planned) => {
+                self.reply(to, ClusterReply::Reassigned(Ok(results(planned, outcome))))
             }
             Pending::AuditHead => {}
             Pending::Mirror(origin) => self.reply(origin, ClusterReply::Mirrored(outcome())),

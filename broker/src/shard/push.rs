@@ -159,6 +159,9 @@ impl Shard {
     /// Sends one read of a log, unless the stream has ended or changed its class since it was queued.
     fn push_stream(&mut self, now: Now, link: LinkId, id: StreamId, class: Class) -> Option<usize> {
         let read_bytes = self.peers.flow.read_bytes;
+        let allowed = self
+            .throttled_bytes(now, (link, id), class)?
+            .min(read_bytes);
         let channel = self.peers.channels.get_mut(&link)?;
         let (log, broker) = (*channel.streams.get(&id)?, channel.peer.broker);
         let replicated = self.directory.replicated_mut(log)?;
@@ -172,7 +175,7 @@ impl Shard {
             "a follower has one stream"
         );
         let from = stream.sent_upto;
-        let (records, bytes, upto) = match self.store.read_for_replica(now, log, from, read_bytes) {
+        let (records, bytes, upto) = match self.store.read_for_replica(now, log, from, allowed) {
             ReplicaRead::Ready {
                 records,
                 bytes,
@@ -219,6 +222,7 @@ impl Shard {
         if has_producers {
             self.answer_producers(now, log);
         }
+        self.charge_throttle(log, broker, class, bytes);
         Some(bytes)
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Owns: which logs exist, and their configuration; the reconciliation of a recovered
 //! store.
-//! Never: deletes a log unless the image says that its topic was deleted (docs/design/metadata.md#state-machine).
+//! Never: deletes a log unless the image says that its topic was deleted, or that the replica has moved (docs/design/metadata.md#state-machine).
 //! Invariants: after a delta every replica of this shard has a log with the image's settings.
 //! Source: docs/design/metadata.md#state-machine, docs/design/recovery.md#verdicts; docs/design/kafka.md#leader-epochs.
 
@@ -196,9 +196,20 @@ impl Shard {
             self.directory.remove_orphan(tp);
             self.sync_role(now, (tp, log), record, policies);
             debug_assert_eq!(self.replica_log(tp), Some(log), "every replica has a role");
-        } else if let Some(log) = self.replica_log(tp) {
+        } else if let Some(log) = self.store.log_of(tp) {
             self.make_orphan(now, tp, log);
+            if self.has_moved_away(record) {
+                self.directory.remove_orphan(tp);
+                self.store.delete_log(now, log);
+            }
         }
+    }
+
+    /// Only an image with this process is certain to be newer than everything that the disk has seen.
+    fn has_moved_away(&self, record: &PartitionState) -> bool {
+        !record.replicas.contains(&self.config.broker.broker)
+            && self.is_registered()
+            && self.image.is_clustered()
     }
 
     fn make_orphan(&mut self, now: Now, tp: TopicPartition, log: LogId) {

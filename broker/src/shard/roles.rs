@@ -103,7 +103,9 @@ impl Shard {
             "a role follows the newest record"
         );
         let is_elected = self.is_registered() && record.leader == Some(self.config.broker.broker);
-        if !record.is_unreplicated() {
+        // A move can leave a follower as the only replica.
+        let has_copies = !record.is_unreplicated() || self.store.is_replicated(log);
+        if has_copies {
             self.activate_peers(now);
         }
         if let Some(partition) = self.directory.get(log) {
@@ -114,7 +116,7 @@ impl Shard {
             }
             self.end_leadership(now, log, &self.not_leader(tp));
         }
-        if is_elected && (record.is_unreplicated() || self.is_written(log)) {
+        if is_elected && (!has_copies || self.is_written(log)) {
             return self.begin_leadership(now, (tp, log), record, policies);
         }
         if !record.is_unreplicated() {

@@ -5,6 +5,8 @@
 //! Invariants: node 0 leads first.
 //! Source: docs/design/replication.md#what-clients-see.
 
+mod moves;
+
 use api::error::{AppendError, PartitionError, ReadError};
 use api::metadata::TopicFilter;
 use api::partition::{Acks, Append, DeleteRecords, Isolation, ListOffset, OffsetQuery};

@@ -3,7 +3,7 @@
 use broker::controller::message::{Ack, Heartbeat, Message, Summaries};
 use broker::metadata::{
     Damage, Election, ElectionKind, MetadataCommand, PartitionChange, PartitionRequest,
-    Registration, ReplicaCommand, Routes, Standing,
+    Registration, ReplicaCommand, Routes, Standing, Targets,
 };
 use broker::ports::LogSummary;
 use model::ids::{BrokerId, MetaIndex, PartitionId, ShardId, TopicId, TopicPartition};
@@ -32,7 +32,7 @@ fn registration() -> Box<Registration> {
 }
 
 /// Commands for a log in which the first of them gets the index `epoch`.
-pub(crate) fn commands(epoch: MetaIndex) -> [(&'static str, MetadataCommand); 5] {
+pub(crate) fn commands(epoch: MetaIndex) -> [(&'static str, MetadataCommand); 6] {
     let broker = BrokerId::new(2);
     let requests = vec![PartitionRequest {
         tp: TP,
@@ -45,6 +45,11 @@ pub(crate) fn commands(epoch: MetaIndex) -> [(&'static str, MetadataCommand); 5]
         leader: broker,
         epoch,
         kind: ElectionKind::Unclean,
+    };
+    let targets = Targets {
+        each: vec![(TP, Some(vec![broker]))],
+        throttle: Some(1 << 20),
+        keeps_factor: false,
     };
     [
         ("enrol", ReplicaCommand::Register(registration())),
@@ -67,6 +72,7 @@ pub(crate) fn commands(epoch: MetaIndex) -> [(&'static str, MetadataCommand); 5]
             },
         ),
         ("elect", ReplicaCommand::Elect(vec![election])),
+        ("reassign", ReplicaCommand::Reassign(targets)),
     ]
     .map(|(name, command)| (name, MetadataCommand::Replica(command)))
 }

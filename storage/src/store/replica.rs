@@ -82,6 +82,13 @@ impl Store {
         }
     }
 
+    /// Whether a log has another role than [`Role::Sole`].
+    #[must_use]
+    pub fn is_replicated(&self, id: LogId) -> bool {
+        let log = self.shared.logs.get(&id);
+        log.is_some_and(|log| log.replica.is_some())
+    }
+
     /// The durable end, the floor and the health of a log.
     #[must_use]
     pub fn summary(&self, id: LogId) -> Option<LogSummary> {

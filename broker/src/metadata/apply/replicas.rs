@@ -20,7 +20,7 @@ use super::super::{
 };
 use super::{BROKERS_MAX, Step};
 
-type Outcome = Result<(), MetadataError>;
+pub(super) type Outcome = Result<(), MetadataError>;
 
 impl Step {
     pub(super) fn run_replica(&mut self, command: &ReplicaCommand) -> MetadataResult {
@@ -46,6 +46,9 @@ impl Step {
             ReplicaCommand::Grow(added) => {
                 self.each(added, |step, (tp, broker)| step.grow(*tp, *broker))
             }
+            ReplicaCommand::Reassign(targets) => self.each(&targets.each, |step, (tp, target)| {
+                step.reassign(*tp, target.as_deref(), targets)
+            }),
         }
     }
 
@@ -293,6 +296,7 @@ impl Step {
             state.replicas.len() < wanted.min(REPLICAS_MAX),
             "the partition has all its replicas",
         )?;
+        require(state.moving.is_none(), "the partition is moving")?;
         require(
             self.image.is_active(broker) && !state.replicas.contains(&broker),
             "the broker cannot be added",
@@ -327,7 +331,7 @@ impl Step {
     }
 
     /// Settles a record, and stores it if it differs.
-    fn update(&mut self, tp: TopicPartition, state: PartitionState) {
+    pub(super) fn update(&mut self, tp: TopicPartition, state: PartitionState) {
         let state = self.settled(tp, state);
         if self.image.partition(tp) != Some(&state) {
             self.store(tp, state);
@@ -335,10 +339,16 @@ impl Step {
     }
 
     fn settled(&self, tp: TopicPartition, mut state: PartitionState) -> PartitionState {
-        if let Some(topic) = self.image.topic(tp.topic) {
-            state.set_min_isr(self.image.min_isr_of(topic));
+        let settle = |state: &mut PartitionState| {
+            if let Some(topic) = self.image.topic(tp.topic) {
+                state.set_min_isr(self.image.min_isr_of(topic));
+            }
+            state.settle(|broker| self.image.fitness(broker, tp));
+        };
+        settle(&mut state);
+        if state.try_finish() {
+            settle(&mut state);
         }
-        state.settle(|broker| self.image.fitness(broker, tp));
         state
     }
 
@@ -353,8 +363,9 @@ impl Step {
                 "two leaders never share an epoch"
             );
             debug_assert!(
-                old.replicas.iter().all(|one| state.replicas.contains(one)),
-                "no replica is removed"
+                old.replicas.iter().all(|one| state.replicas.contains(one))
+                    || state.leader_epoch >= next_epoch(old.leader_epoch),
+                "the removal of a replica ends the epoch"
             );
             debug_assert!(
                 state

@@ -1,6 +1,6 @@
 //! Bytes of registrations and partition records.
 //!
-//! Owns: commands 32 to 36 and snapshot records 96 and 97.
+//! Owns: commands 32 to 37 and snapshot records 96 to 98.
 //! Never: writes one of them for a broker that has never been part of a cluster.
 //! Invariants: a snapshot record extends the broker or topic record before it.
 //! Source: docs/design/controller.md#records.
@@ -12,7 +12,7 @@ use model::wire::{DecodeError, Reader, RecordKind, Writer};
 
 use super::super::{
     Damage, Election, ElectionKind, Image, KeyRange, PartitionChange, PartitionRequest,
-    PartitionState, Profile, Registration, ReplicaCommand, Standing,
+    PartitionState, Profile, Registration, ReplicaCommand, RunningMove, Standing, Targets,
 };
 use super::{
     NAME_BYTES_MAX, put_brokers, put_list, put_topic_id, take_brokers, take_list, take_topic_id,
@@ -23,8 +23,10 @@ const SET_STANDING: RecordKind = first_version(33);
 const ALTER: RecordKind = first_version(34);
 const ELECT: RecordKind = first_version(35);
 const GROW: RecordKind = first_version(36);
+const REASSIGN: RecordKind = first_version(37);
 pub(super) const PROFILE: RecordKind = first_version(96);
 pub(super) const PARTITION: RecordKind = first_version(97);
+pub(super) const MOVE: RecordKind = first_version(98);
 
 // The position in each list is the byte on disk.
 const STANDINGS: [Standing; 3] = [Standing::Active, Standing::Fenced, Standing::Stopped];
@@ -73,6 +75,7 @@ pub(super) fn put_command(out: &mut Writer, command: &ReplicaCommand) {
                 out.u32(broker.get());
             });
         }),
+        ReplicaCommand::Reassign(targets) => out.record(REASSIGN, |out| put_targets(out, targets)),
     }
 }
 
@@ -104,6 +107,7 @@ pub(super) fn take_command(
         GROW => ReplicaCommand::Grow(take_list(from, TP_BYTES, |from| {
             Ok((take_tp(from)?, BrokerId::new(from.u32()?)))
         })?),
+        REASSIGN => ReplicaCommand::Reassign(take_targets(from)?),
         RecordKind { .. } => return Ok(None),
     }))
 }
@@ -258,6 +262,31 @@ fn take_election(from: &mut Reader<'_>) -> Result<Election, DecodeError> {
     })
 }
 
+fn put_targets(out: &mut Writer, targets: &Targets) {
+    put_optional(out, targets.throttle, Writer::u64);
+    put_list(
+        out.flag(targets.keeps_factor),
+        &targets.each,
+        |out, (tp, target)| {
+            put_tp(out, tp);
+            put_optional(out, target.as_ref(), |out, target| {
+                put_brokers(out, target);
+                out
+            });
+        },
+    );
+}
+
+fn take_targets(from: &mut Reader<'_>) -> Result<Targets, DecodeError> {
+    Ok(Targets {
+        throttle: take_optional(from, Reader::u64)?,
+        keeps_factor: from.flag()?,
+        each: take_list(from, TP_BYTES, |from| {
+            Ok((take_tp(from)?, take_optional(from, take_brokers)?))
+        })?,
+    })
+}
+
 /// Writes what the broker and topic records have no room for; returns the number of records.
 pub(super) fn put_records(out: &mut Writer, image: &Image) -> u64 {
     let mut records = 0;
@@ -291,7 +320,8 @@ pub(super) fn put_records(out: &mut Writer, image: &Image) -> u64 {
             put_tp(out, &tp);
             for set in [
                 &state.adding,
-                &state.removing,
+                // The record of the move has `removing`.
+                &Vec::new(),
                 &state.elr,
                 &state.restarted,
                 &state.holed,
@@ -307,7 +337,21 @@ pub(super) fn put_records(out: &mut Writer, image: &Image) -> u64 {
         });
         records += 1;
     }
-    records
+    records + put_moves(out, image)
+}
+
+fn put_moves(out: &mut Writer, image: &Image) -> u64 {
+    for (tp, state) in image.moving() {
+        debug_assert!(!fits_topic_record(state), "the partition record came first");
+        out.record(MOVE, |out| {
+            put_tp(out, &tp);
+            put_brokers(out, state.original());
+            put_brokers(out, &state.removing);
+            let throttle = state.moving.as_ref().and_then(|moving| moving.throttle);
+            put_optional(out, throttle, Writer::u64);
+        });
+    }
+    image.moving.size() as u64
 }
 
 fn fits_topic_record(state: &PartitionState) -> bool {
@@ -357,6 +401,28 @@ pub(super) fn take_partition_record(
             })
         })?,
         has_side_log: from.flag()?,
+        ..image.partition(tp).ok_or_else(refused)?.clone()
+    };
+    if !state.is_consistent() {
+        return Err(refused());
+    }
+    image.put_partition(tp, state);
+    Ok(())
+}
+
+pub(super) fn take_move_record(
+    from: &mut Reader<'_>,
+    image: &mut Image,
+) -> Result<(), DecodeError> {
+    let tp = take_tp(from)?;
+    let refused = || illegal("move", tp.partition.get());
+    let original = take_brokers(from)?;
+    let state = PartitionState {
+        removing: take_brokers(from)?,
+        moving: Some(Box::new(RunningMove {
+            original,
+            throttle: take_optional(from, Reader::u64)?,
+        })),
         ..image.partition(tp).ok_or_else(refused)?.clone()
     };
     if !state.is_consistent() {

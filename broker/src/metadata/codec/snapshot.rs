@@ -215,6 +215,7 @@ pub fn decode_image(bytes: &[u8]) -> Result<Image, DecodeError> {
             membership::MEMBERSHIP => image.membership = membership::take_record(&mut record.body)?,
             replicas::PROFILE => replicas::take_profile_record(&mut record.body, &mut image)?,
             replicas::PARTITION => replicas::take_partition_record(&mut record.body, &mut image)?,
+            replicas::MOVE => replicas::take_move_record(&mut record.body, &mut image)?,
             access::ACL => access::take_acl_record(&mut record.body, &mut image)?,
             access::OWNER => access::take_owner_record(&mut record.body, &mut image)?,
             access::AUDIT_HEAD => access::take_head_record(&mut record.body, &mut image)?,

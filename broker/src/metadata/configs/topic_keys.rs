@@ -47,13 +47,13 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::topic("flush.ms", Long, MAX, "Age at which data must be on disk, milliseconds. Only makes a topic safer: with rapidmq.durability=memory it lowers rapidmq.flush.interval.ms, and zero turns memory into disk.")
         .checked(Check::long_from(0))
         .defaults_from(&[Synonym::same("log.flush.interval.ms"), Synonym::same("log.flush.scheduler.interval.ms")]),
-    KeyDef::topic("follower.replication.throttled.replicas", List, "", "Replicas whose fetching is throttled, as partition:broker or *. Without effect until partitions are replicated.")
-        .checked(Check::ThrottledReplicas).stored(),
+    KeyDef::topic("follower.replication.throttled.replicas", List, "", "Replicas whose fetching is throttled, as partition:broker or *.")
+        .checked(Check::ThrottledReplicas),
     KeyDef::topic("index.interval.bytes", Int, "4096", "Bytes between index entries in Kafka. Without effect: the index has its own spacing.")
         .checked(Check::int_from(0)).stored()
         .defaults_from(&[Synonym::same("log.index.interval.bytes")]),
-    KeyDef::topic("leader.replication.throttled.replicas", List, "", "Replicas whose serving to followers is throttled, as partition:broker or *. Without effect until partitions are replicated.")
-        .checked(Check::ThrottledReplicas).stored(),
+    KeyDef::topic("leader.replication.throttled.replicas", List, "", "Replicas whose serving to followers is throttled, as partition:broker or *.")
+        .checked(Check::ThrottledReplicas),
     KeyDef::topic("local.retention.bytes", Long, "-2", "Bytes kept locally when older data is tiered; -2 means retention.bytes. Without effect without tiered storage.")
         .checked(Check::long_from(-2)).stored()
         .defaults_from(&[Synonym::same("log.local.retention.bytes")]),

@@ -1,5 +1,7 @@
 //! Registrations and partition records of a cluster.
 
+mod moving;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::metadata::{BrokerEndpoint, ConfigOp, NewTopic};

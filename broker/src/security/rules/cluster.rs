@@ -10,6 +10,7 @@ use std::sync::Arc;
 use api::access::Denied;
 use api::access::Operation::{Alter, AlterConfigs, CreateTokens, Describe, DescribeConfigs};
 use api::access::Resource::Cluster;
+use api::moves::Reassignment;
 use api::quota::{QuotaChange, Whom};
 use api::token::{Asker, TokenRequest};
 use api::{AclCommand, ClusterCommand, LoginCommand, QuotaCommand, SurveyCommand};
@@ -19,6 +20,10 @@ use super::{Judge, Review, Ruling, broker_only, needs};
 use crate::login::has_old_password;
 use crate::login::tokens::{manages, minted};
 use crate::metadata::acls::Decision;
+use crate::metadata::codec::REPLICAS_MAX;
+
+/// Moves that one audit event names. It counts the others.
+const MOVES_NAMED_MAX: usize = 3;
 
 pub(super) fn cluster(judge: &mut Judge<'_>, command: &ClusterCommand) -> Ruling {
     match command {
@@ -36,7 +41,12 @@ pub(super) fn cluster(judge: &mut Judge<'_>, command: &ClusterCommand) -> Ruling
         }
         ClusterCommand::Telemetry(_) => Ok(Review::None),
         ClusterCommand::Mirror(_) => broker_only(judge),
-        ClusterCommand::Pulse => needs(judge, Describe, Cluster),
+        ClusterCommand::Pulse | ClusterCommand::Moves => needs(judge, Describe, Cluster),
+        ClusterCommand::Reassign(wanted) => {
+            let change = ("REASSIGN_PARTITIONS", Cluster.to_string(), moved(wanted));
+            judge.require_changes(Alter, [change].into_iter())?;
+            Ok(Review::None)
+        }
         ClusterCommand::Elect(wanted) => {
             let count = wanted
                 .as_ref()
@@ -61,6 +71,21 @@ pub(super) fn cluster(judge: &mut Judge<'_>, command: &ClusterCommand) -> Ruling
             Ok(Review::None)
         }
     }
+}
+
+fn moved(wanted: &Reassignment) -> String {
+    let named = wanted.moves.iter().take(MOVES_NAMED_MAX).map(|one| {
+        let target = one.target.as_ref().map_or_else(
+            || "cancel".to_owned(),
+            |all| Vec::from_iter(all.iter().take(REPLICAS_MAX).map(ToString::to_string)).join(","),
+        );
+        format!(" {:.249}/{}={target}", one.topic, one.partition)
+    });
+    format!(
+        "partitions={}{}",
+        wanted.moves.len(),
+        named.collect::<String>()
+    )
 }
 
 pub(super) fn survey(judge: &mut Judge<'_>, command: &SurveyCommand) -> Ruling {

@@ -7,23 +7,25 @@
 
 use api::error::{MetadataError, PartitionError};
 use api::metadata::{ConfigResource, TopicFilter, TopicKey, TopicView};
+use api::moves::Moving;
 use api::partition::ActiveProducer;
 use api::survey::{PartitionRow, Traffic};
 use api::{
-    Command, ConfigCommand, ConfigReply, PartitionCommand, PartitionReply, Reply, SurveyCommand,
-    SurveyReply, TopicCommand,
+    ClusterCommand, ClusterReply, Command, ConfigCommand, ConfigReply, PartitionCommand,
+    PartitionReply, Reply, SurveyCommand, SurveyReply, TopicCommand,
 };
 use kafka_wire::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_wire::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_wire::describe_producers_request::TopicRequest as DescribedTopic;
 use kafka_wire::describe_topic_partitions_request::{Cursor, TopicRequest};
 use kafka_wire::elect_leaders_request::TopicPartitions;
+use kafka_wire::list_partition_reassignments_request::ListPartitionReassignmentsTopics;
 use kafka_wire::{
     AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, DescribeLogDirsRequest,
     DescribeProducersRequest, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     ElectLeadersRequest, ListConfigResourcesRequest, ListPartitionReassignmentsRequest,
 };
-use model::ids::{PartitionId, ProducerEpoch, ProducerId, TopicPartition};
+use model::ids::{BrokerId, PartitionId, ProducerEpoch, ProducerId, TopicPartition};
 use model::offset::Offset;
 
 use super::cluster::{topic, view};
@@ -169,7 +171,7 @@ fn an_unclean_election_finds_the_leader_there_is() {
 }
 
 #[test]
-fn a_partition_stays_where_it_is() {
+fn each_reassignment_gets_its_own_outcome() {
     let to = |partition_index, replicas| {
         build!(ReassignablePartition {
             partition_index,
@@ -177,26 +179,65 @@ fn a_partition_stays_where_it_is() {
         })
     };
     let partitions = vec![
-        to(0, Some(vec![1])),
-        to(0, None),
-        to(0, Some(vec![2])),
-        to(0, Some(vec![])),
-        to(9, None),
+        to(0, Some(vec![-1])),
+        to(1, Some(vec![2, 1])),
+        to(-1, None),
+        to(2, None),
     ];
     let request = build!(AlterPartitionReassignmentsRequest {
+        allow_replication_factor_change: false,
         topics: vec![build!(ReassignableTopic {
             name: text("a"),
             partitions
         })],
     });
-    let response = Conversation::new().converse(&request, 1, answer(&["a"]));
+    let response = Conversation::new().converse(&request, 1, |command| {
+        let Command::Cluster(ClusterCommand::Reassign(wanted)) = command else {
+            panic!("{command:?}");
+        };
+        assert!(wanted.keeps_factor);
+        let each = wanted.moves.into_iter();
+        let each = each.map(|one| one.target.map(drop).ok_or(MetadataError::NotMoving));
+        ClusterReply::Reassigned(Ok(each.collect())).into()
+    });
     let codes = response.responses[0]
         .partitions
         .iter()
         .map(|one| one.error_code);
-    assert_eq!(codes.collect::<Vec<_>>(), [0, 85, 39, 39, 3]);
-    let list = ListPartitionReassignmentsRequest::default();
-    assert!(Conversation::new().local(&list, 0).topics.is_empty());
+    assert_eq!(codes.collect::<Vec<_>>(), [39, 0, 3, 85]);
+}
+
+#[test]
+fn the_named_moves_are_listed_in_the_terms_of_kafka() {
+    let moving = |partition| Moving {
+        topic: "a".to_owned(),
+        partition: PartitionId::new(partition),
+        original: [1, 2].map(BrokerId::new).into(),
+        target: [3, 2].map(BrokerId::new).into(),
+        removing: vec![BrokerId::new(1)],
+        awaited: Vec::new(),
+        throttle: None,
+    };
+    let request = build!(ListPartitionReassignmentsRequest {
+        topics: Some(vec![build!(ListPartitionReassignmentsTopics {
+            name: text("a"),
+            partition_indexes: vec![1, 7],
+        })]),
+    });
+    let response = Conversation::new().converse(&request, 0, |_| {
+        ClusterReply::Moves(Ok(vec![moving(0), moving(1)])).into()
+    });
+    let [one] = &response.topics[0].partitions[..] else {
+        panic!("{response:?}");
+    };
+    assert_eq!(
+        (one.partition_index, &one.replicas[..]),
+        (1, &[3, 2, 1][..])
+    );
+    assert_eq!(
+        (&one.adding_replicas[..], &one.removing_replicas[..]),
+        (&[3][..], &[1][..])
+    );
 }
 
 #[test]
