@@ -9,6 +9,7 @@ mod context;
 mod cores;
 pub mod election;
 mod growth;
+mod homing;
 mod inquiry;
 pub mod message;
 mod office;

@@ -445,7 +445,7 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::Text,
         "",
         Some("broker.rack"),
-        "Rack of this broker, shown in metadata.",
+        "Rack of this broker. The replicas of a partition go to different racks as far as possible.",
     ),
     key(
         "topic.num-partitions",

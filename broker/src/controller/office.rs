@@ -14,6 +14,7 @@ use model::time::Instant;
 
 use super::context::Context;
 use super::election::Elections;
+use super::homing::Homing;
 use super::message::{Ack, Heartbeat, Message, total_lag};
 use super::{Action, LEASE_MAX, Note, Process, RETRY_INTERVAL, SESSION_TIMEOUT, growth};
 use crate::metadata::{BrokerEpoch, BrokerState, Registration, ReplicaCommand, Standing};
@@ -55,6 +56,7 @@ pub(super) struct Controller {
     /// The proposals about brokers that were made within the retry interval.
     proposed: Vec<(BrokerId, ReplicaCommand, Instant)>,
     pub(super) elections: Elections,
+    homing: Homing,
     /// The image in which the last pass over all partitions found nothing to grow.
     scanned: Option<MetaIndex>,
 }
@@ -71,6 +73,7 @@ impl Controller {
             echoes: BTreeMap::new(),
             proposed: Vec::new(),
             elections: Elections::default(),
+            homing: Homing::default(),
             scanned: None,
         };
         controller.handle_image(context);
@@ -138,6 +141,10 @@ impl Controller {
             }
         }
         self.elections.beat(context);
+        let due = self.homing.plan(context.now, &context.image);
+        if !due.is_empty() {
+            context.propose(ReplicaCommand::Elect(due));
+        }
     }
 
     pub(super) fn handle_heartbeat(

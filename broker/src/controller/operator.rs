@@ -157,7 +157,7 @@ pub fn plan_unclean(
     Ok((plan, election))
 }
 
-fn preferred(image: &Image, tp: TopicPartition) -> Result<Election, ElectionError> {
+pub(super) fn preferred(image: &Image, tp: TopicPartition) -> Result<Election, ElectionError> {
     let state = image.partition(tp).ok_or(ElectionError::UnknownPartition)?;
     assert!(!state.replicas.is_empty(), "a partition has a replica");
     let leader = state.replicas[0];

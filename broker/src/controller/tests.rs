@@ -5,6 +5,7 @@
 //! Invariants: only `Rig::wait` lets time pass, so every other step proves that no timeout is needed.
 //! Source: docs/design/controller.md#sessions.
 
+mod homing;
 mod rig;
 
 use std::sync::Arc;

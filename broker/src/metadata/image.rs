@@ -233,6 +233,12 @@ impl Image {
         self.brokers.get(&id)
     }
 
+    /// The rack of a broker, if it is registered and has one.
+    #[must_use]
+    pub fn rack(&self, id: BrokerId) -> Option<&str> {
+        self.broker(id)?.endpoint.rack.as_deref()
+    }
+
     /// The broker that acts as controller towards clients: `own` if active, else the lowest active id.
     /// Any broker can forward metadata changes, so the nearest one is the right one to name.
     #[must_use]

@@ -1,9 +1,12 @@
 //! Which brokers get the replicas of a new partition.
 //!
 //! Owns: automatic assignment.
-//! Never: looks at load; leadership balance is a later, explicit step.
-//! Invariants: depends on nothing but its arguments; replicas of a partition are distinct.
+//! Never: looks at load; balancing is a later, explicit step.
+//! Invariants: depends on nothing but its arguments; replicas of a partition are distinct, and so are their racks as
+//! far as possible.
 //! Source: docs/design/metadata.md#life-cycle (placement), docs/design/kafka.md#configs.
+
+use std::collections::BTreeMap;
 
 use model::ids::{BrokerId, TopicId, TopicPartition};
 
@@ -22,10 +25,13 @@ pub struct Spread {
     pub replicas: u16,
 }
 
+/// A broker and its rack. Brokers without a rack count as one rack.
+pub type Site<'a> = (BrokerId, Option<&'a str>);
+
 /// Places replicas on active brokers, and on fenced ones only if the active ones are too few.
 pub(super) fn place(image: &Image, spread: Spread) -> Vec<Vec<BrokerId>> {
-    let (active, fenced): (Vec<_>, Vec<_>) =
-        image.broker_ids().partition(|id| image.is_active(*id));
+    let sites = image.broker_ids().map(|id| (id, image.rack(id)));
+    let (active, fenced): (Vec<_>, Vec<_>) = sites.partition(|(id, _)| image.is_active(*id));
     debug_assert!(
         !active.is_empty(),
         "the caller checked that a broker is active"
@@ -67,30 +73,72 @@ pub(super) fn place(image: &Image, spread: Spread) -> Vec<Vec<BrokerId>> {
 /// # Panics
 /// If there are fewer brokers than replicas: the caller checked.
 #[must_use]
-pub fn assign(brokers: &[BrokerId], spread: Spread) -> Vec<Vec<BrokerId>> {
+pub fn assign(brokers: &[Site<'_>], spread: Spread) -> Vec<Vec<BrokerId>> {
     let wanted = usize::from(spread.replicas);
     assert!(wanted <= brokers.len(), "fewer brokers than replicas");
     debug_assert!(wanted > 0, "a partition gets a replica");
+    let ring = alternate_racks(brokers);
     (spread.first..spread.first.saturating_add(spread.count))
-        .map(|partition| {
-            let turn = start(spread.topic) + partition as usize;
-            let round = turn / brokers.len();
-            let followers = (0..wanted - 1).map(|rank| 1 + (round + rank) % (brokers.len() - 1));
-            let steps = std::iter::once(0).chain(followers);
-            steps
-                .map(|step| brokers[(turn + step) % brokers.len()])
-                .collect()
-        })
+        .map(|partition| choose(&ring, (start(spread.topic), partition as usize), wanted))
+        .collect()
+}
+
+/// Orders brokers so that neighbours are in different racks. Each round then loads them evenly.
+fn alternate_racks<'a>(brokers: &[Site<'a>]) -> Vec<Site<'a>> {
+    let mut counts: BTreeMap<Option<&str>, usize> = BTreeMap::new();
+    let ranked = brokers.iter().map(|(broker, rack)| {
+        let count = counts.entry(*rack).or_default();
+        *count += 1;
+        (*count, *rack, *broker)
+    });
+    let mut ranked: Vec<_> = ranked.collect();
+    ranked.sort_unstable();
+    ranked
+        .into_iter()
+        .map(|(_, rack, broker)| (broker, rack))
+        .collect()
+}
+
+/// The replicas of one partition. Each follower comes from the racks that have the fewest of them so far.
+fn choose(ring: &[Site<'_>], (start, partition): (usize, usize), wanted: usize) -> Vec<BrokerId> {
+    let leader = (start + partition) % ring.len();
+    // Rounds begin with partition 0, so that whole rounds load all brokers alike.
+    let mut shift = start / ring.len() + partition / ring.len();
+    let mut chosen = vec![ring[leader]];
+    while chosen.len() < wanted {
+        let behind = ring[leader..].iter().chain(&ring[..leader]);
+        let free = behind.filter(|site| !chosen.contains(site));
+        let best = least_crowded(free.copied(), &chosen);
+        debug_assert!(!best.is_empty(), "there are enough brokers");
+        shift %= best.len();
+        chosen.push(best[shift]);
+    }
+    chosen.into_iter().map(|(broker, _)| broker).collect()
+}
+
+/// The candidates whose racks have the fewest of `replicas`, in their order.
+pub(super) fn least_crowded<'a>(
+    candidates: impl Iterator<Item = Site<'a>> + Clone,
+    replicas: &[Site<'_>],
+) -> Vec<Site<'a>> {
+    let crowd = |(_, rack): &Site<'_>| replicas.iter().filter(|(_, other)| other == rack).count();
+    let fewest = candidates.clone().map(|site| crowd(&site)).min();
+    candidates
+        .filter(|site| Some(crowd(site)) == fewest)
         .collect()
 }
 
 /// The broker that gets the next replica of a growing partition.
 #[must_use]
 pub fn next_replica(image: &Image, tp: TopicPartition, state: &PartitionState) -> Option<BrokerId> {
+    debug_assert!(state.moving.is_none(), "a moving partition does not grow");
+    let site = |id: BrokerId| (id, image.rack(id));
     let is_free = |id: &BrokerId| image.is_fit(*id, tp) && !state.replicas.contains(id);
-    let free: Vec<BrokerId> = image.broker_ids().filter(is_free).collect();
+    let free: Vec<Site<'_>> = image.broker_ids().filter(is_free).map(site).collect();
+    let replicas: Vec<Site<'_>> = state.replicas.iter().copied().map(site).collect();
+    let best = least_crowded(free.into_iter(), &replicas);
     let turn = start(tp.topic) + tp.partition.get() as usize;
-    free.get(turn.checked_rem(free.len())?).copied()
+    Some(best.get(turn.checked_rem(best.len())?)?.0)
 }
 
 /// The position of an added replica among `replicas` others. It varies, because the first follower inherits the lead.

@@ -75,7 +75,7 @@ pub(crate) fn topic_change(name: &str, changes: &[(&str, ConfigOp, Option<&str>)
     }
 }
 
-pub(super) fn broker_change(broker: Option<u32>, key: &str, value: Option<&str>) -> ConfigChange {
+pub(crate) fn broker_change(broker: Option<u32>, key: &str, value: Option<&str>) -> ConfigChange {
     let op = if value.is_some() {
         ConfigOp::Set
     } else {

@@ -10,7 +10,7 @@ use model::prng::Prng;
 use model::wire::Reader;
 
 use super::super::codec::{decode_image, encode_command, encode_image};
-use super::super::placement::{Spread, assign};
+use super::super::placement::{Spread, assign, next_replica};
 use super::super::restored::Restoring;
 use super::super::{
     BrokerEpoch, Change, Damage, Election, ElectionKind, FEATURES, MetadataCommand, MetadataResult,
@@ -419,7 +419,7 @@ fn a_fenced_broker_gets_new_replicas_only_if_needed_and_leads_none() {
 fn all_other_brokers_inherit_equal_shares_of_a_leader() {
     let mut heirs: BTreeMap<_, u32> = BTreeMap::new();
     for replicas in assign(
-        &[1, 2, 3, 4, 5].map(b),
+        &[1, 2, 3, 4, 5].map(|id| (b(id), None)),
         Spread {
             topic: id(7),
             first: 0,
@@ -431,6 +431,42 @@ fn all_other_brokers_inherit_equal_shares_of_a_leader() {
         *heirs.entry((replicas[0], replicas[1])).or_default() += 1;
     }
     assert!(heirs.into_values().eq([2; 20]));
+}
+
+#[test]
+fn replicas_lie_in_different_racks_and_all_other_racks_inherit_a_leader() {
+    let racks = ["a", "a", "b", "b", "c", "c"];
+    let sites: Vec<_> = (0..).map(b).zip(racks.map(Some)).collect();
+    for count in [6, 24] {
+        let spread = Spread {
+            topic: id(7),
+            first: 0,
+            count,
+            replicas: 3,
+        };
+        let (mut load, mut heirs) = ([0; 6], BTreeSet::new());
+        for replicas in assign(&sites, spread) {
+            let used = replicas.iter().map(|one| racks[one.get() as usize]);
+            assert_eq!(BTreeSet::from_iter(used).len(), 3);
+            replicas
+                .iter()
+                .for_each(|one| load[one.get() as usize] += 1);
+            heirs.insert((replicas[0], replicas[1]));
+        }
+        assert_eq!((load, heirs.len()), ([count / 2; 6], count as usize));
+    }
+}
+
+#[test]
+fn a_partition_grows_into_a_rack_that_it_lacks() {
+    let mut world = World::default();
+    for (broker, rack) in (1..).zip(["a", "a", "a", "b"]) {
+        world.restart(broker, |new| new.endpoint.rack = Some(rack.to_owned()));
+    }
+    world.create(spec("t", 1, 3));
+    for (tp, state) in world.image.partitions() {
+        assert_eq!(next_replica(&world.image, tp, state), Some(b(4)));
+    }
 }
 
 #[test]
