@@ -14,7 +14,7 @@ use crate::error::MetadataError;
 use crate::invitation::{InviteError, Invited};
 use crate::metadata::BrokerEndpoint;
 use crate::mirror::MirrorChange;
-use crate::moves::{Moving, Reassignment};
+use crate::moves::{DutyChange, Moving, Reassignment};
 use crate::replication::{Elected, ElectionError, Pulse, UncleanElection, UncleanPlan};
 
 /// Cluster commands.
@@ -38,6 +38,8 @@ pub enum ClusterCommand {
     Reassign(Box<Reassignment>),
     /// Lists the running moves.  Reply: [`ClusterReply::Moves`].
     Moves,
+    /// Drains or decommissions a broker, or ends that.  Reply: [`ClusterReply::DutySet`].
+    SetDuty(Box<DutyChange>),
 }
 
 /// Replies to cluster commands.
@@ -61,6 +63,8 @@ pub enum ClusterReply {
     Reassigned(Result<Vec<Result<(), MetadataError>>, MetadataError>),
     /// To `Moves`, by topic and partition.
     Moves(Result<Vec<Moving>, MetadataError>),
+    /// To `SetDuty`.
+    DutySet(Result<(), MetadataError>),
 }
 
 /// The client attributes that telemetry subscriptions match.
@@ -126,6 +130,7 @@ impl ClusterCommand {
             Self::Elect(_) => ClusterReply::Elected(Err(error)),
             Self::Reassign(_) => ClusterReply::Reassigned(Err(error)),
             Self::Moves => ClusterReply::Moves(Err(error)),
+            Self::SetDuty(_) => ClusterReply::DutySet(Err(error)),
             Self::ElectUnclean(_) => {
                 ClusterReply::ElectedUnclean(Err(ElectionError::Metadata(error)))
             }

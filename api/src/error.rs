@@ -243,6 +243,9 @@ pub enum MetadataError {
     /// Manual assignment is malformed or names unknown brokers.
     #[error("invalid replica assignment: {0}")]
     InvalidAssignment(String),
+    /// The cluster has no broker with this id.
+    #[error("there is no broker {0}")]
+    UnknownBroker(model::ids::BrokerId),
     /// There is no move to cancel.
     #[error("the partition is not moving")]
     NotMoving,

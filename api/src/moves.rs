@@ -29,6 +29,41 @@ pub struct Reassignment {
     pub keeps_factor: bool,
 }
 
+/// Whether a broker takes replicas.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Duty {
+    /// It does.
+    #[default]
+    Serving,
+    /// It gets no new replica.
+    Draining,
+    /// It also gives up its vote, and is removed from the cluster when its last replica has moved.
+    Leaving,
+}
+
+/// A new duty with the moves that belong to it. All of it happens, or nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DutyChange {
+    /// The broker.
+    pub broker: BrokerId,
+    /// Its duty. Any but `Serving` is refused unless all its replicas are moving away afterwards.
+    pub duty: Duty,
+    /// The moves.
+    pub reassignment: Reassignment,
+}
+
+impl Duty {
+    /// Its name for operators.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Serving => "serving",
+            Self::Draining => "draining",
+            Self::Leaving => "leaving",
+        }
+    }
+}
+
 /// A partition that moves.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Moving {

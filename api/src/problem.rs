@@ -126,6 +126,10 @@ problems! {
     OTHER_LOSS = "RMQ-2021" 409 "the accepted loss is not the present one",
         "the hash was mistyped, or the replicas or their logs have changed since the plan was made",
         "ask again without a hash, read the new plan, and accept its hash";
+    /// A request names a broker that the cluster does not have.
+    UNKNOWN_BROKER = "RMQ-2022" 404 "there is no such broker",
+        "it has not joined yet, or it was decommissioned",
+        "`rapidmq cluster status` lists the brokers";
     /// No such partition.
     UNKNOWN_PARTITION = "RMQ-3001" 404 "there is no such partition",
         "the topic has fewer, or does not exist",

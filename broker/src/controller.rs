@@ -80,6 +80,8 @@ pub struct Leadership {
     pub term: u64,
     /// The voters.
     pub voters: Vec<BrokerId>,
+    /// The previous voters, while they still count in a joint change.
+    pub outgoing: Vec<BrokerId>,
 }
 
 /// An input of an [`Agent`].

@@ -12,6 +12,7 @@ mod catalogue;
 pub mod codec;
 pub mod configs;
 mod decoys;
+mod duties;
 pub mod image;
 mod internal;
 pub mod membership;
@@ -215,7 +216,7 @@ pub enum Change {
     BrokersChanged,
     /// Configs of a group or of a subscription changed; their users read them on demand.
     NamedConfigChanged,
-    /// A broker was admitted to the cluster.
+    /// A broker was admitted to the cluster, got another duty, or was removed.
     MembersChanged,
     /// ACL entries came or went.
     AclsChanged,

@@ -401,6 +401,7 @@ impl Shard {
             ClusterCommand::Elect(all) => self.elect_preferred(now, origin, all),
             ClusterCommand::ElectUnclean(wanted) => self.elect_unclean(now, origin, *wanted),
             ClusterCommand::Reassign(wanted) => self.reassign(now, origin, *wanted),
+            ClusterCommand::SetDuty(wanted) => self.set_duty(now, origin, *wanted),
             ClusterCommand::Moves => {
                 self.reply(origin, ClusterReply::Moves(Ok(self.image.moves())))
             }

@@ -64,6 +64,12 @@ pub enum Verdict {
              to add a broker, join with an empty directory and a token from `rapidmq cluster invite`"
     )]
     Duplicate = 3,
+    /// Its broker is no longer a member.
+    #[error(
+        "it was decommissioned, and its partitions have moved to other brokers; \
+             to use this machine again, join with an empty directory and a token from `rapidmq cluster invite`"
+    )]
+    Removed = 4,
 }
 
 /// Why a forwarded proposal was not put into the log.
@@ -157,7 +163,12 @@ impl Frame {
             (VERSION, 3) => Self::Bye,
             (VERSION, 4) => Self::Expel(take_reason(
                 from,
-                &[Verdict::Replaced, Verdict::RolledBack, Verdict::Duplicate],
+                &[
+                    Verdict::Replaced,
+                    Verdict::RolledBack,
+                    Verdict::Duplicate,
+                    Verdict::Removed,
+                ],
             )?),
             (VERSION, 5) => Self::Raft(carried(from)?),
             (VERSION, 6) => Self::Chunk {

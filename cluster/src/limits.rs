@@ -62,3 +62,6 @@ pub(crate) const HASH_ENTRIES_MIN: u64 = 16;
 const _: () = assert!(2 * raft_host::limits::ENTRY_BYTES_MAX <= FRAME_BYTES_MAX);
 const _: () = assert!(4 * PING_INTERVAL.as_millis() < SILENCE_MAX.as_millis());
 const _: () = assert!(broker::metadata::apply::BROKERS_MAX <= raft_host::limits::LEARNERS_MAX);
+
+/// The pause between two attempts of a leaving leader to hand over. It takes no proposals during an attempt.
+pub(crate) const TRANSFER_PAUSE: Duration = Duration::from_secs(5);

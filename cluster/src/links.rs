@@ -11,7 +11,7 @@ mod peer;
 use std::collections::{BTreeMap, VecDeque};
 
 use broker::metadata::Image;
-use broker::metadata::membership::broker_of;
+use broker::metadata::membership::{Membership, broker_of};
 use bytes::Bytes;
 use model::ids::BrokerId;
 use model::time::Instant;
@@ -55,6 +55,7 @@ pub(crate) struct Links {
     pub(crate) out: Outputs,
     own: BrokerId,
     chunk_bytes: usize,
+    membership: Membership,
     peers: BTreeMap<BrokerId, Peer>,
     links: BTreeMap<LinkId, Link>,
 }
@@ -69,6 +70,7 @@ impl Links {
             out: Outputs::new(),
             own: config.broker.broker,
             chunk_bytes: config.chunk_bytes,
+            membership: Membership::default(),
             peers: BTreeMap::new(),
             links: BTreeMap::new(),
         };
@@ -111,6 +113,22 @@ impl Links {
                 peer.address.clone_from(&registered);
             }
             peer.registered_address = registered;
+        }
+        self.membership = image.membership().clone();
+        self.forget_removed();
+    }
+
+    /// A removed broker leaves the quorum at once, so it may never apply the entry that removes it.
+    fn forget_removed(&mut self) {
+        let peers = self.peers.iter();
+        let removed =
+            peers.filter(|(_, peer)| peer.raft_id > 0 && self.membership.has_removed(peer.raft_id));
+        let removed: Vec<_> = removed.map(|(broker, peer)| (*broker, peer.link)).collect();
+        for (broker, link) in removed {
+            if let Some(link) = link {
+                self.close(link, &Frame::Expel(Verdict::Removed));
+            }
+            self.peers.remove(&broker);
         }
     }
 
@@ -230,6 +248,9 @@ impl Links {
     }
 
     fn take_hello(&mut self, id: LinkId, hello: Hello) {
+        if hello.raft_id > 0 && self.membership.has_removed(hello.raft_id) {
+            return self.close(id, &Frame::Expel(Verdict::Removed));
+        }
         let broker = broker_of(hello.raft_id);
         self.adopt_id(hello.raft_id);
         let is_preferred = self.link(id).is_preferred;

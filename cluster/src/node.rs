@@ -56,6 +56,8 @@ pub struct Node {
     links: Links,
     tick_at: Instant,
     ping_at: Instant,
+    /// When a leader that loses its vote may try to hand over.
+    transfer_at: Instant,
     election: Option<FastElection>,
     /// The last index of each replica, according to the leader.
     progress: BTreeMap<u64, u64>,
@@ -112,6 +114,7 @@ impl Node {
             links: Links::new(now, &config, hello),
             tick_at: now,
             ping_at: now,
+            transfer_at: now,
             election: None,
             progress: BTreeMap::new(),
             proposals: proposals::Proposals::default(),

@@ -9,6 +9,7 @@
 mod alone;
 mod failures;
 mod joining;
+mod leaving;
 mod oracle;
 mod storm;
 mod world;

@@ -54,6 +54,7 @@ pub fn run(data: &[u8]) {
             leader: Some(own),
             term: 0,
             voters: vec![own, from],
+            outgoing: Vec::new(),
         }),
     );
     let mut input = Reader::new(data, "input");

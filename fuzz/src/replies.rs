@@ -53,6 +53,7 @@ pub(crate) fn reply_to(command: &Command, prng: &mut Prng) -> Option<Reply> {
         Command::Cluster(
             asked @ (ClusterCommand::Pulse
             | ClusterCommand::Moves
+            | ClusterCommand::SetDuty(_)
             | ClusterCommand::Elect(_)
             | ClusterCommand::ElectUnclean(_)),
         ) => asked.refused(MetadataError::TimedOut).into(),

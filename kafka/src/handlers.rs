@@ -64,6 +64,7 @@ mod sync_group;
 #[cfg(test)]
 mod tests;
 mod txn_offset_commit;
+mod unregister_broker;
 mod update_features;
 mod values;
 mod write_txn_markers;
@@ -114,6 +115,7 @@ pub(crate) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         ApiKey::AlterClientQuotas => alter_client_quotas::start(call, request),
         ApiKey::DescribeCluster => describe_cluster::start(call, request),
         ApiKey::DescribeQuorum => in_turn(call, request, describe_quorum::start),
+        ApiKey::UnregisterBroker => unregister_broker::start(call, request),
         ApiKey::UpdateFeatures => update_features::start(call, request),
         ApiKey::AlterReplicaLogDirs => in_turn(call, request, alter_replica_log_dirs::start),
         ApiKey::DescribeLogDirs => in_turn(call, request, describe_log_dirs::start),

@@ -69,6 +69,7 @@ pub enum ApiKey {
     UpdateFeatures = 57,
     DescribeCluster = 60,
     DescribeProducers = 61,
+    UnregisterBroker = 64,
     DescribeTransactions = 65,
     ListTransactions = 66,
     ConsumerGroupHeartbeat = 68,
@@ -273,6 +274,8 @@ pub const TABLE: &[Api] = &[
     api(ApiKey::DescribeCluster, "DescribeCluster", (0, 2), Some(0), SMALL)
         .note("brokers only; controllers are not an endpoint of their own"),
     api(ApiKey::DescribeProducers, "DescribeProducers", (0, 0), Some(0), BULK),
+    api(ApiKey::UnregisterBroker, "UnregisterBroker", (0, 0), Some(0), SMALL)
+        .note("refused for a broker with replicas that are not moving away"),
     api(ApiKey::DescribeTransactions, "DescribeTransactions", (0, 0), Some(0), SMALL),
     api(ApiKey::ListTransactions, "ListTransactions", (0, 2), Some(0), SMALL),
     api(ApiKey::ConsumerGroupHeartbeat, "ConsumerGroupHeartbeat", (0, 1), Some(0), BULK)

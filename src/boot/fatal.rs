@@ -11,7 +11,7 @@ use rustix::process::{Resource, getrlimit};
 use crate::logging;
 
 /// The remedy for a broker that its cluster does not accept.
-pub(crate) const EXPELLED: &str = "run each broker once, from its own current directory; docs/cluster.md says how to replace a disk";
+pub(crate) const EXPELLED: &str = "run each member once, from its own current directory, and no decommissioned broker; docs/cluster.md says how to replace a disk";
 
 /// Logs `fatal` and ends the process at once. The bytes on disk decide at the next start (A10).
 pub(super) fn end_process(fatal: &Fatal) {

@@ -10,8 +10,8 @@ use super::{
     GROUP_LOADING, GROUP_REFUSED, INVALID_CONFIG, INVALID_PARTITIONS, INVALID_REPLICATION,
     INVALID_TOPIC, KEEPS_RECORDS, Kind, LIMIT_REACHED, METADATA_TIMED_OUT, MIRRORED, NO_QUORUM,
     NOT_LEADER, OUT_OF_RANGE, OWN_TOPIC, Problem, REFUSED_RECORD, SECURITY_DISABLED, STORAGE,
-    TOO_FEW_REPLICAS, TOO_LARGE, TOPIC_EXISTS, UNCONFIRMED, UNKNOWN_GROUP, UNKNOWN_PARTITION,
-    UNKNOWN_TOPIC,
+    TOO_FEW_REPLICAS, TOO_LARGE, TOPIC_EXISTS, UNCONFIRMED, UNKNOWN_BROKER, UNKNOWN_GROUP,
+    UNKNOWN_PARTITION, UNKNOWN_TOPIC,
 };
 use crate::error::{
     AppendError, DeleteRecordsError, GroupError, MetadataError, PartitionError, ReadError,
@@ -27,6 +27,7 @@ impl From<&MetadataError> for &'static Kind {
             MetadataError::InvalidReplicationFactor(_) | MetadataError::InvalidAssignment(_) => {
                 INVALID_REPLICATION
             }
+            MetadataError::UnknownBroker(_) => UNKNOWN_BROKER,
             MetadataError::InvalidConfig(_) => INVALID_CONFIG,
             MetadataError::InvalidRequest(_) | MetadataError::NotMoving => CONTRADICTION,
             MetadataError::Policy(_) => OWN_TOPIC,

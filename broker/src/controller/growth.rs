@@ -23,7 +23,7 @@ pub(super) fn plan(image: &Image) -> Vec<(TopicPartition, BrokerId)> {
         .flat_map(|(_, state)| &state.adding)
         .filter(|broker| image.is_active(**broker))
         .count();
-    let brokers = image.broker_ids().count();
+    let brokers = image.serving().count();
     let of_kind = |is_internal: bool| -> Vec<_> {
         let topics = image
             .topics()

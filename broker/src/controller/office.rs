@@ -145,6 +145,20 @@ impl Controller {
         if !due.is_empty() {
             context.propose(ReplicaCommand::Elect(due));
         }
+        self.remove_leavers(context);
+    }
+
+    /// A removed broker exits, so the quorum must not need it any more.
+    fn remove_leavers(&mut self, context: &mut Context) {
+        let image = Arc::clone(&context.image);
+        for id in image.leaving() {
+            let quorum = &context.quorum;
+            let has_vote = quorum.voters.contains(&id) || quorum.outgoing.contains(&id);
+            if !has_vote && image.replicas_on(id).next().is_none() {
+                debug_assert_ne!(id, context.own.broker, "the controller is a voter");
+                self.propose(context, id, ReplicaCommand::Remove(id), Note::Removing(id));
+            }
+        }
     }
 
     pub(super) fn handle_heartbeat(

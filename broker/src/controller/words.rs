@@ -39,6 +39,8 @@ pub enum Note {
     Silent(BrokerId),
     /// The controller fences a broker at its request.
     Stopping(BrokerId),
+    /// The controller removes a decommissioned broker.
+    Removing(BrokerId),
     /// This broker stops although it may still lead.
     NoHandover,
     /// The named partition stays without a leader.
@@ -52,7 +54,9 @@ impl Note {
     #[must_use]
     pub fn is_warning(&self) -> bool {
         match self {
-            Self::Registering(_) | Self::Stopping(_) | Self::NoHandover => false,
+            Self::Registering(_) | Self::Stopping(_) | Self::Removing(_) | Self::NoHandover => {
+                false
+            }
             Self::Active(_, unfit) => !unfit.is_empty(),
             Self::Down(_) | Self::Silent(_) | Self::NoCompleteLog(_) | Self::MemoryLost(..) => true,
         }
@@ -74,6 +78,7 @@ impl fmt::Display for Note {
             Self::Stopping(id) => {
                 write!(f, "broker {id} is stopping and hands over its partitions")
             }
+            Self::Removing(id) => write!(f, "removing the decommissioned broker {id}"),
             Self::NoHandover => {
                 f.write_str("stopping without a handover: no controller answered in time")
             }

@@ -6,6 +6,7 @@
 //! Invariants: total: every command gives an image, also one that a newer or broken proposer made.
 //! Source: docs/design/metadata.md#state-machine, docs/design/kafka.md#leader-epochs.
 
+mod duties;
 mod moves;
 mod replicas;
 
@@ -315,6 +316,7 @@ impl Step {
             ));
         }
         self.check_room(1, spec.assignment.len())?;
+        self.check_members(&spec.assignment)?;
         check_assignment(&spec.assignment)
     }
 
@@ -372,6 +374,7 @@ impl Step {
         }
         let mut topic = TopicState::clone(topic);
         self.check_room(0, added.len())?;
+        self.check_members(added)?;
         check_assignment(added)?;
         check_partition_count(topic.partitions.len() + added.len())?;
         if let Some(owner) = self.image.creator(topic.id).map(str::to_owned) {

@@ -12,6 +12,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use api::metadata::{BrokerEndpoint, ConfigResource, TopicKey};
+use api::moves::Duty;
 use model::ids::{BrokerId, MetaIndex, ShardId, TopicId, TopicPartition};
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 
@@ -40,6 +41,8 @@ pub struct Image {
     pub(super) tombstones: RedBlackTreeMapSync<TopicId, MetaIndex>,
     pub(super) tombstone_order: RedBlackTreeSetSync<(MetaIndex, TopicId)>,
     pub(super) brokers: RedBlackTreeMapSync<BrokerId, BrokerState>,
+    /// The brokers that drain or leave. They may be members that never registered.
+    pub(super) duties: RedBlackTreeMapSync<BrokerId, Duty>,
     pub(super) broker_configs: RedBlackTreeMapSync<Option<BrokerId>, ConfigMap>,
     pub(super) group_configs: RedBlackTreeMapSync<String, ConfigMap>,
     /// Subscriptions to the metrics of clients.

@@ -176,6 +176,15 @@ impl Membership {
             .map(|(broker, member)| (*broker, member))
     }
 
+    /// Whether the broker of this Raft id was removed. An id that was admitted after this image was not.
+    #[must_use]
+    pub fn has_removed(&self, raft_id: u64) -> bool {
+        debug_assert!(raft_id > 0, "Raft ids start at one");
+        self.is_founded()
+            && raft_id >> 32 <= u64::from(self.admissions)
+            && self.member(broker_of(raft_id)).is_none()
+    }
+
     /// The verifier of an invitation, which may be used or expired.
     #[must_use]
     pub fn secret(&self, id: &[u8; 16]) -> Option<&[u8]> {

@@ -28,9 +28,10 @@ pub struct Spread {
 /// A broker and its rack. Brokers without a rack count as one rack.
 pub type Site<'a> = (BrokerId, Option<&'a str>);
 
-/// Places replicas on active brokers, and on fenced ones only if the active ones are too few.
+/// Places replicas on active brokers, and on fenced ones only if the active ones are too few. A broker that drains
+/// gets none.
 pub(super) fn place(image: &Image, spread: Spread) -> Vec<Vec<BrokerId>> {
-    let sites = image.broker_ids().map(|id| (id, image.rack(id)));
+    let sites = image.serving().map(|id| (id, image.rack(id)));
     let (active, fenced): (Vec<_>, Vec<_>) = sites.partition(|(id, _)| image.is_active(*id));
     debug_assert!(
         !active.is_empty(),
@@ -134,7 +135,7 @@ pub fn next_replica(image: &Image, tp: TopicPartition, state: &PartitionState) -
     debug_assert!(state.moving.is_none(), "a moving partition does not grow");
     let site = |id: BrokerId| (id, image.rack(id));
     let is_free = |id: &BrokerId| image.is_fit(*id, tp) && !state.replicas.contains(id);
-    let free: Vec<Site<'_>> = image.broker_ids().filter(is_free).map(site).collect();
+    let free: Vec<Site<'_>> = image.serving().filter(is_free).map(site).collect();
     let replicas: Vec<Site<'_>> = state.replicas.iter().copied().map(site).collect();
     let best = least_crowded(free.into_iter(), &replicas);
     let turn = start(tp.topic) + tp.partition.get() as usize;

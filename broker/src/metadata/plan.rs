@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use api::error::MetadataError;
 use api::metadata::{CreatedTopic, NewTopic, TopicKey};
+use api::moves::Duty;
 use model::ids::{BrokerId, PartitionId, TopicId};
 use model::limits;
 use model::prng::Prng;
@@ -266,7 +267,7 @@ fn plan_added(
         ));
     }
     if manual.is_empty() {
-        let brokers = image.broker_ids().count();
+        let brokers = image.serving().count();
         let replicas = u16::try_from(width.min(brokers)).unwrap_or(u16::MAX);
         check_brokers(image)?;
         let spread = Spread {
@@ -299,7 +300,7 @@ fn automatic(
     let count = topic.partitions.unwrap_or(config.partitions_default);
     check_partition_count(count as usize)?;
     room.check_partitions(count as usize)?;
-    let brokers = image.broker_ids().count();
+    let brokers = image.serving().count();
     check_brokers(image)?;
     let automatic = FACTOR_DEFAULT.min(u16::try_from(brokers).unwrap_or(u16::MAX));
     let wanted = chosen_factor(topic, config).unwrap_or(automatic);
@@ -377,6 +378,11 @@ fn check_manual(
         let what = "every partition must have the same number of replicas".to_owned();
         return Err(MetadataError::InvalidAssignment(what));
     }
+    let mut named = assignment.iter().flatten();
+    if let Some(id) = named.find(|id| image.duty(**id) != Duty::Serving) {
+        let what = format!("broker {id} is {}", image.duty(*id).word());
+        return Err(MetadataError::InvalidAssignment(what));
+    }
     match assignment
         .iter()
         .flatten()
@@ -390,7 +396,7 @@ fn check_manual(
 }
 
 fn check_brokers(image: &Image) -> Result<(), MetadataError> {
-    if image.brokers().next().is_none() {
+    if !image.serving().any(|id| image.is_active(id)) {
         let what = "no broker is active yet".to_owned();
         return Err(MetadataError::InvalidReplicationFactor(what));
     }

@@ -7,6 +7,7 @@
 //! Source: docs/design/controller.md#partition-records, KIP-966, ADR-0036.
 
 use api::metadata::BrokerEndpoint;
+use api::moves::Duty;
 use model::ids::{BrokerId, ShardId, TopicPartition};
 use model::offset::LeaderEpoch;
 
@@ -122,6 +123,10 @@ pub enum ReplicaCommand {
     Grow(Vec<(TopicPartition, BrokerId)>),
     /// An operator starts and cancels moves.
     Reassign(Targets),
+    /// An operator gives a broker a duty, with the moves for it. All of it happens, or nothing.
+    SetDuty(BrokerId, Duty, Targets),
+    /// The controller removes a leaving broker that has no replica and no vote.
+    Remove(BrokerId),
 }
 
 /// The wanted replicas of partitions.

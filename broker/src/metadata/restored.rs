@@ -39,6 +39,7 @@ impl Image {
         let mut image = self.clone();
         image.membership = super::membership::Membership::default();
         image.moving = rpds::RedBlackTreeSetSync::default();
+        image.duties = rpds::RedBlackTreeMapSync::default();
         for topic in self.topics() {
             match restoring.topics.contains(&topic.id) {
                 true => image.put_topic(restored_topic(topic, restoring)),

@@ -81,8 +81,9 @@ pub fn replication_view(image: &Image) -> ReplicationView {
         all.nodes.is_sorted_by_key(|node| node.endpoint.id),
         "the nodes can be searched"
     );
+    let serving = image.serving().count();
     for topic in image.topics() {
-        let wanted = topic.factor_wanted().min(all.nodes.len());
+        let wanted = topic.factor_wanted().min(serving);
         for (tp, state) in topic.records() {
             for id in &state.replicas {
                 if let Ok(at) = all.nodes.binary_search_by_key(id, |node| node.endpoint.id) {

@@ -134,6 +134,7 @@ pub(super) fn failures(reply: &Reply) -> Vec<Option<String>> {
             vec![needed.find_map(|one| why(&one.result))]
         }
         Reply::Cluster(ClusterReply::Reassigned(Ok(each))) => vec![each.iter().find_map(why)],
+        Reply::Cluster(ClusterReply::DutySet(result)) => vec![why(result)],
         Reply::Acl(AclReply::Deleted(each)) => each.iter().map(why).collect(),
         Reply::Partition(PartitionReply::RecordsDeleted(result)) => vec![why(result)],
         Reply::Partition(PartitionReply::TransactionEnded(result)) => vec![why(result)],

@@ -6,7 +6,7 @@
 //! Source: docs/design/controller.md#moves.
 
 use api::error::MetadataError;
-use api::moves::{Move, Reassignment};
+use api::moves::{DutyChange, Move, Reassignment};
 use api::{ClusterReply, Origin};
 use model::ids::{BrokerId, MetaIndex, TopicPartition};
 use model::time::Now;
@@ -27,6 +27,15 @@ impl Shard {
         }
         let pending = Pending::Moves(origin, planned);
         self.submit(now, ReplicaCommand::Reassign(targets), pending);
+    }
+
+    pub(super) fn set_duty(&mut self, now: Now, origin: Origin, wanted: DutyChange) {
+        let (planned, targets) = resolve(&self.image, wanted.reassignment);
+        if let Some(error) = planned.into_iter().find_map(Result::err) {
+            return self.reply(origin, ClusterReply::DutySet(Err(error)));
+        }
+        let command = ReplicaCommand::SetDuty(wanted.broker, wanted.duty, targets);
+        self.submit(now, command, Pending::Duty(origin));
     }
 
     fn submit(&mut self, now: Now, command: ReplicaCommand, pending: Pending) {

@@ -63,6 +63,7 @@ pub(super) enum Pending {
     Token(Origin, TokenReply),
     Electing(Origin, Electing),
     Moves(Origin, Vec<Planned<()>>),
+    Duty(Origin),
     /// A client describes the metadata quorum.
     Quorum(Origin),
     /// The shard itself wants a block.
@@ -249,6 +250,7 @@ impl Shard {
             Pending::Quorum(_)
             | Pending::Token(..)
             | Pending::Mirror(_)
+            | Pending::Duty(_)
             | Pending::Invitation(_)
             | Pending::AclsDeleted(..)
             | Pending::AuditHead => 1,
@@ -321,6 +323,7 @@ impl Shard {
             Pending::Moves(to, planned) => {
                 self.reply(to, ClusterReply::Reassigned(Ok(results(planned, outcome))))
             }
+            Pending::Duty(origin) => self.reply(origin, ClusterReply::DutySet(outcome())),
             Pending::AuditHead => {}
             Pending::Mirror(origin) => self.reply(origin, ClusterReply::Mirrored(outcome())),
             Pending::Quorum(origin) => self.reply(origin, ClusterReply::Quorum(failed(outcome()))),

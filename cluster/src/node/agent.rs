@@ -125,10 +125,12 @@ impl Node {
             .map(broker_of)
             .collect();
         voters.sort_unstable();
+        let outgoing = self.host.configuration().outgoing.iter();
         let leadership = Leadership {
             leader: leader.map(broker_of),
             term: self.host.newest_term(),
             voters,
+            outgoing: outgoing.copied().map(broker_of).collect(),
         };
         let old = std::mem::replace(&mut self.hosted.leadership, leadership.clone());
         if let Some(leader) = leadership

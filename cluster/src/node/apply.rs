@@ -141,6 +141,9 @@ impl Node {
             if self.admitted_id().is_some_and(|id| id > self.host.id()) {
                 return self.leave(Verdict::Replaced);
             }
+            if self.image.membership().has_removed(self.host.id()) {
+                return self.leave(Verdict::Removed);
+            }
         }
         if self.boot.is_started && !changes.is_empty() {
             self.cores.publish(&self.image, changes, &mut self.out);

@@ -6,6 +6,7 @@
 //! Source: docs/design/metadata.md#membership, docs/design/metadata.md#elections.
 
 use api::cluster::{QuorumMember, QuorumView};
+use api::moves::Duty;
 use broker::controller::Event;
 use broker::metadata::membership::broker_of;
 use model::ids::BrokerId;
@@ -15,7 +16,7 @@ use raft_host::{Member, Outgoing, StepError};
 use super::Node;
 use crate::election::FastElection;
 use crate::frame::{Ping, Verdict};
-use crate::limits::{PING_INTERVAL, PROMOTION_LAG_MAX, TRANSFER_WAIT_MAX};
+use crate::limits::{PING_INTERVAL, PROMOTION_LAG_MAX, TRANSFER_PAUSE, TRANSFER_WAIT_MAX};
 use crate::ports::{Level, Output};
 use crate::voters;
 
@@ -201,8 +202,9 @@ impl Node {
     /// Whether the configuration would change if every active member had caught up.
     pub(super) fn is_change_expected(&self) -> bool {
         let is_fit = |node| self.image.is_active(broker_of(node));
+        let (members, staying) = self.member_ids();
         self.image.membership().is_founded()
-            && voters::plan(self.host.configuration(), &self.member_ids(), is_fit).is_some()
+            && voters::plan(self.host.configuration(), (&members, &staying), is_fit).is_some()
     }
 
     pub(super) fn log_configuration(&mut self) {
@@ -268,19 +270,31 @@ impl Node {
                     && self.image.has_joined(broker_of(node))
                     && has_caught_up(node))
         };
-        if let Some(next) = voters::plan(self.host.configuration(), &self.member_ids(), is_fit) {
-            self.host.try_configure(&next);
+        let (members, staying) = self.member_ids();
+        let configuration = self.host.configuration();
+        let next = voters::plan(configuration, (&members, &staying), is_fit);
+        let lasts = |node: &u64| configuration.voters.contains(node) && staying.contains(node);
+        let mut heirs = configuration.voters.iter().copied();
+        // A leader that loses its vote would leave the others to wait for an election timeout.
+        let heir = heirs.find(|node| lasts(node) && is_fit(*node));
+        let heir = heir.filter(|_| !lasts(&self.host.id()) && self.now >= self.transfer_at);
+        match (heir, next) {
+            (Some(heir), _) => {
+                self.transfer_at = self.now.after(TRANSFER_PAUSE);
+                self.host.transfer(heir);
+            }
+            (None, Some(next)) => _ = self.host.try_configure(&next),
+            (None, None) => {}
         }
     }
 
-    fn member_ids(&self) -> Vec<u64> {
-        let mut ids: Vec<u64> = self
-            .image
-            .membership()
-            .members()
-            .map(|(_, member)| member.raft_id)
-            .collect();
-        ids.sort_unstable();
-        ids
+    /// The Raft ids of all members, and of those that are not leaving.
+    fn member_ids(&self) -> (Vec<u64>, Vec<u64>) {
+        let members = self.image.membership().members();
+        let mut all: Vec<u64> = members.map(|(_, member)| member.raft_id).collect();
+        all.sort_unstable();
+        let mut staying = all.clone();
+        staying.retain(|node| self.image.duty(broker_of(*node)) != Duty::Leaving);
+        (all, staying)
     }
 }

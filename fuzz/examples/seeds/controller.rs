@@ -1,5 +1,6 @@
 //! Messages and commands of the controller.
 
+use api::moves::Duty;
 use broker::controller::message::{Ack, Heartbeat, Message, Summaries};
 use broker::metadata::{
     Damage, Election, ElectionKind, MetadataCommand, PartitionChange, PartitionRequest,
@@ -32,7 +33,7 @@ fn registration() -> Box<Registration> {
 }
 
 /// Commands for a log in which the first of them gets the index `epoch`.
-pub(crate) fn commands(epoch: MetaIndex) -> [(&'static str, MetadataCommand); 6] {
+pub(crate) fn commands(epoch: MetaIndex) -> [(&'static str, MetadataCommand); 8] {
     let broker = BrokerId::new(2);
     let requests = vec![PartitionRequest {
         tp: TP,
@@ -50,6 +51,16 @@ pub(crate) fn commands(epoch: MetaIndex) -> [(&'static str, MetadataCommand); 6]
         each: vec![(TP, Some(vec![broker]))],
         throttle: Some(1 << 20),
         keeps_factor: false,
+    };
+    let drain = Targets {
+        each: vec![(
+            TopicPartition {
+                partition: PartitionId::new(1),
+                ..TP
+            },
+            Some(vec![broker]),
+        )],
+        ..Targets::default()
     };
     [
         ("enrol", ReplicaCommand::Register(registration())),
@@ -73,6 +84,11 @@ pub(crate) fn commands(epoch: MetaIndex) -> [(&'static str, MetadataCommand); 6]
         ),
         ("elect", ReplicaCommand::Elect(vec![election])),
         ("reassign", ReplicaCommand::Reassign(targets)),
+        (
+            "duty",
+            ReplicaCommand::SetDuty(BrokerId::new(1), Duty::Draining, drain),
+        ),
+        ("remove", ReplicaCommand::Remove(broker)),
     ]
     .map(|(name, command)| (name, MetadataCommand::Replica(command)))
 }

@@ -312,6 +312,9 @@ fn plain(key: ApiKey) -> Option<RequestKind> {
                     .with_partitions(vec![describe_quorum_request::PartitionData::default()]),
             ]))
         }
+        ApiKey::UnregisterBroker => {
+            RequestKind::UnregisterBroker(UnregisterBrokerRequest::default())
+        }
         ApiKey::UpdateFeatures => RequestKind::UpdateFeatures(
             UpdateFeaturesRequest::default().with_feature_updates(vec![
                 update_features_request::FeatureUpdateKey::default()

@@ -91,6 +91,7 @@ pub(super) const fn of(key: ApiKey) -> &'static [Field] {
         ApiKey::IncrementalAlterConfigs => INCREMENTAL_ALTER_CONFIGS,
         ApiKey::OffsetDelete => OFFSET_DELETE,
         ApiKey::DescribeQuorum => DESCRIBE_QUORUM,
+        ApiKey::UnregisterBroker => UNREGISTER_BROKER,
         ApiKey::UpdateFeatures => UPDATE_FEATURES,
         ApiKey::DescribeClientQuotas => DESCRIBE_CLIENT_QUOTAS,
         ApiKey::AlterClientQuotas => ALTER_CLIENT_QUOTAS,
@@ -602,6 +603,10 @@ const LIST_PARTITION_REASSIGNMENTS: &[Field] = &[
         always(Text),         // name
         always(List(&INT32)), // partition_indexes
     ])), // topics
+];
+
+const UNREGISTER_BROKER: &[Field] = &[
+    always(INT32), // broker_id
 ];
 
 const GET_TELEMETRY_SUBSCRIPTIONS: &[Field] = &[

@@ -664,6 +664,7 @@ fn the_generated_codec_covers_every_served_version() {
         IncrementalAlterConfigsRequest,
         OffsetDeleteRequest,
         DescribeQuorumRequest,
+        UnregisterBrokerRequest,
         UpdateFeaturesRequest,
         DescribeClientQuotasRequest,
         AlterClientQuotasRequest,

@@ -104,6 +104,7 @@ impl Rig {
             leader: Some(b(controller)),
             term: self.quorum.term + 1,
             voters: vec![b(1), b(2), b(3)],
+            outgoing: Vec::new(),
         };
         self.tell_all(&Event::Quorum(self.quorum.clone()));
     }

@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use api::error::MetadataError;
+use api::moves::Duty;
 use model::ids::{BrokerId, TopicPartition};
 
 use super::super::codec::REPLICAS_MAX;
@@ -84,6 +85,9 @@ impl Image {
         let is_member = |id: &BrokerId| self.broker(*id).is_some_and(|one| one.profile.is_some());
         if let Some(stranger) = new().find(|id| !is_member(id)) {
             return Err(bad(format!("there is no broker {stranger}")));
+        }
+        if let Some(id) = new().find(|id| self.duty(**id) != Duty::Serving) {
+            return Err(bad(format!("broker {id} is {}", self.duty(*id).word())));
         }
         if state.replicas.len() + new().count() > REPLICAS_MAX {
             return Err(bad(format!(

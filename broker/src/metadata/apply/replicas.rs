@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 
 use api::error::MetadataError;
+use api::moves::Duty;
 use model::ids::{BrokerId, ShardId, TopicId, TopicPartition};
 use model::offset::LeaderEpoch;
 
@@ -45,6 +46,12 @@ impl Step {
             ReplicaCommand::Elect(elections) => self.each(elections, Self::elect),
             ReplicaCommand::Grow(added) => {
                 self.each(added, |step, (tp, broker)| step.grow(*tp, *broker))
+            }
+            ReplicaCommand::SetDuty(broker, duty, targets) => {
+                MetadataResult::Each(vec![self.set_duty(*broker, *duty, targets)])
+            }
+            ReplicaCommand::Remove(broker) => {
+                MetadataResult::Each(vec![self.remove_broker(*broker)])
             }
             ReplicaCommand::Reassign(targets) => self.each(&targets.each, |step, (tp, target)| {
                 step.reassign(*tp, target.as_deref(), targets)
@@ -99,6 +106,10 @@ impl Step {
             "the cluster has too many brokers",
         )?;
         let member = self.image.membership.member(id);
+        require(
+            member.is_some() || !self.image.membership.is_founded(),
+            "the broker was removed from the cluster",
+        )?;
         require(
             member.is_none_or(|member| member.disk == new.profile.disk),
             "another data directory has joined with this broker id",
@@ -170,7 +181,7 @@ impl Step {
         }
     }
 
-    fn set_standing(
+    pub(super) fn set_standing(
         &mut self,
         id: BrokerId,
         epoch: BrokerEpoch,
@@ -295,6 +306,10 @@ impl Step {
         require(
             state.replicas.len() < wanted.min(REPLICAS_MAX),
             "the partition has all its replicas",
+        )?;
+        require(
+            self.image.duty(broker) == Duty::Serving,
+            "the broker takes no replicas",
         )?;
         require(state.moving.is_none(), "the partition is moving")?;
         require(
@@ -507,7 +522,7 @@ fn process(
     clippy::fn_params_excessive_bools,
     reason = "the argument is a condition, as in an assertion"
 )]
-fn require(condition: bool, otherwise: &str) -> Outcome {
+pub(super) fn require(condition: bool, otherwise: &str) -> Outcome {
     condition
         .then_some(())
         .ok_or_else(|| MetadataError::InvalidRequest(otherwise.to_owned()))

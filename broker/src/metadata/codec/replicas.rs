@@ -1,11 +1,12 @@
 //! Bytes of registrations and partition records.
 //!
-//! Owns: commands 32 to 37 and snapshot records 96 to 98.
+//! Owns: commands 32 to 39 and snapshot records 96 to 99.
 //! Never: writes one of them for a broker that has never been part of a cluster.
 //! Invariants: a snapshot record extends the broker or topic record before it.
 //! Source: docs/design/controller.md#records.
 
 use api::metadata::{BrokerEndpoint, ListenerEndpoint};
+use api::moves::Duty;
 use model::ids::{BrokerId, MetaIndex, PartitionId, ShardId, TopicPartition};
 use model::offset::LeaderEpoch;
 use model::wire::{DecodeError, Reader, RecordKind, Writer};
@@ -24,9 +25,12 @@ const ALTER: RecordKind = first_version(34);
 const ELECT: RecordKind = first_version(35);
 const GROW: RecordKind = first_version(36);
 const REASSIGN: RecordKind = first_version(37);
+const SET_DUTY: RecordKind = first_version(38);
+const REMOVE: RecordKind = first_version(39);
 pub(super) const PROFILE: RecordKind = first_version(96);
 pub(super) const PARTITION: RecordKind = first_version(97);
 pub(super) const MOVE: RecordKind = first_version(98);
+pub(super) const DUTY: RecordKind = first_version(99);
 
 // The position in each list is the byte on disk.
 const STANDINGS: [Standing; 3] = [Standing::Active, Standing::Fenced, Standing::Stopped];
@@ -36,6 +40,7 @@ const ELECTION_KINDS: [ElectionKind; 4] = [
     ElectionKind::Unclean,
     ElectionKind::Longer,
 ];
+const DUTIES: [Duty; 3] = [Duty::Serving, Duty::Draining, Duty::Leaving];
 pub(crate) const DAMAGES: [Damage; 2] = [Damage::Lossy, Damage::Holed];
 
 /// Bytes of a topic id and a partition index.
@@ -75,6 +80,12 @@ pub(super) fn put_command(out: &mut Writer, command: &ReplicaCommand) {
                 out.u32(broker.get());
             });
         }),
+        ReplicaCommand::SetDuty(broker, duty, targets) => out.record(SET_DUTY, |out| {
+            put_targets(put_choice(out.u32(broker.get()), &DUTIES, duty), targets);
+        }),
+        ReplicaCommand::Remove(broker) => out.record(REMOVE, |out| {
+            out.u32(broker.get());
+        }),
         ReplicaCommand::Reassign(targets) => out.record(REASSIGN, |out| put_targets(out, targets)),
     }
 }
@@ -108,6 +119,12 @@ pub(super) fn take_command(
             Ok((take_tp(from)?, BrokerId::new(from.u32()?)))
         })?),
         REASSIGN => ReplicaCommand::Reassign(take_targets(from)?),
+        SET_DUTY => ReplicaCommand::SetDuty(
+            BrokerId::new(from.u32()?),
+            take_choice(from, &DUTIES)?,
+            take_targets(from)?,
+        ),
+        REMOVE => ReplicaCommand::Remove(BrokerId::new(from.u32()?)),
         RecordKind { .. } => return Ok(None),
     }))
 }
@@ -337,7 +354,17 @@ pub(super) fn put_records(out: &mut Writer, image: &Image) -> u64 {
         });
         records += 1;
     }
-    records + put_moves(out, image)
+    records + put_moves(out, image) + put_duties(out, image)
+}
+
+fn put_duties(out: &mut Writer, image: &Image) -> u64 {
+    for (broker, duty) in &image.duties {
+        debug_assert!(image.has_broker(*broker), "the decoder knows the broker");
+        out.record(DUTY, |out| {
+            put_choice(out.u32(broker.get()), &DUTIES, duty);
+        });
+    }
+    image.duties.size() as u64
 }
 
 fn put_moves(out: &mut Writer, image: &Image) -> u64 {
@@ -430,6 +457,17 @@ pub(super) fn take_move_record(
     }
     image.put_partition(tp, state);
     Ok(())
+}
+
+pub(super) fn take_duty_record(
+    from: &mut Reader<'_>,
+    image: &mut Image,
+) -> Result<(), DecodeError> {
+    let (broker, duty) = (BrokerId::new(from.u32()?), take_choice(from, &DUTIES)?);
+    image.duties.insert_mut(broker, duty);
+    let is_legal =
+        duty != Duty::Serving && image.has_broker(broker) && image.serving().next().is_some();
+    is_legal.then_some(()).ok_or(illegal("duty", broker.get()))
 }
 
 pub(crate) fn take_epoch(from: &mut Reader<'_>) -> Result<LeaderEpoch, DecodeError> {

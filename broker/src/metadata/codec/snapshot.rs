@@ -216,6 +216,7 @@ pub fn decode_image(bytes: &[u8]) -> Result<Image, DecodeError> {
             replicas::PROFILE => replicas::take_profile_record(&mut record.body, &mut image)?,
             replicas::PARTITION => replicas::take_partition_record(&mut record.body, &mut image)?,
             replicas::MOVE => replicas::take_move_record(&mut record.body, &mut image)?,
+            replicas::DUTY => replicas::take_duty_record(&mut record.body, &mut image)?,
             access::ACL => access::take_acl_record(&mut record.body, &mut image)?,
             access::OWNER => access::take_owner_record(&mut record.body, &mut image)?,
             access::AUDIT_HEAD => access::take_head_record(&mut record.body, &mut image)?,

@@ -1,5 +1,6 @@
 //! Registrations and partition records of a cluster.
 
+mod leaving;
 mod moving;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -110,6 +111,10 @@ impl World {
         let read = decode_image(&encode_image(&self.image)).unwrap();
         assert!(read.topics().eq(self.image.topics()));
         assert!(read.registrations().eq(self.image.registrations()));
+        assert_eq!(
+            (read.moves(), &read.duties),
+            (self.image.moves(), &self.image.duties)
+        );
     }
 
     fn epoch(&self, broker: u32) -> BrokerEpoch {

@@ -42,6 +42,20 @@ pub(super) fn cluster(judge: &mut Judge<'_>, command: &ClusterCommand) -> Ruling
         ClusterCommand::Telemetry(_) => Ok(Review::None),
         ClusterCommand::Mirror(_) => broker_only(judge),
         ClusterCommand::Pulse | ClusterCommand::Moves => needs(judge, Describe, Cluster),
+        ClusterCommand::SetDuty(wanted) => {
+            let detail = format!(
+                "duty={} {}",
+                wanted.duty.word(),
+                moved(&wanted.reassignment)
+            );
+            let change = (
+                "SET_BROKER_DUTY",
+                format!("broker:{}", wanted.broker),
+                detail,
+            );
+            judge.require_changes(Alter, [change].into_iter())?;
+            Ok(Review::None)
+        }
         ClusterCommand::Reassign(wanted) => {
             let change = ("REASSIGN_PARTITIONS", Cluster.to_string(), moved(wanted));
             judge.require_changes(Alter, [change].into_iter())?;

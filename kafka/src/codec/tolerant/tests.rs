@@ -139,6 +139,7 @@ fn readers(key: ApiKey) -> Option<(Strict, Lenient)> {
         IncrementalAlterConfigs => IncrementalAlterConfigsRequest,
         OffsetDelete => OffsetDeleteRequest,
         DescribeQuorum => DescribeQuorumRequest,
+        UnregisterBroker => UnregisterBrokerRequest,
         UpdateFeatures => UpdateFeaturesRequest,
         DescribeClientQuotas => DescribeClientQuotasRequest,
         AlterClientQuotas => AlterClientQuotasRequest,
