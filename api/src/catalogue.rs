@@ -11,6 +11,7 @@ use model::ids::{BrokerId, ShardId, TopicPartition};
 use crate::access::{Operation, Policy, Principal, Resource};
 use crate::metadata::{BrokerEndpoint, TopicKey, TopicView};
 use crate::mirror::MirroredTopic;
+use crate::plans::{Dependent, Goal, PlanError, PlannedMove};
 use crate::replication::ReplicationView;
 
 /// The cluster's topics and brokers at one moment. `broker::metadata::Image` implements it.
@@ -33,6 +34,15 @@ pub trait Catalogue: Send + Sync {
 
     /// The state of brokers and replicas. It visits every partition.
     fn replication(&self) -> ReplicationView;
+
+    /// The moves that reach a goal.
+    ///
+    /// # Errors
+    /// The goal cannot be reached from this metadata.
+    fn plan(&self, goal: &Goal) -> Result<Vec<PlannedMove>, PlanError>;
+
+    /// The partitions that would have no leader or too few in-sync replicas without a broker.
+    fn dependents(&self, broker: BrokerId) -> Vec<Dependent>;
 
     /// The members of a cluster, each with its number of cores; none for a broker that is fenced. Empty on a broker that never
     /// invited another.

@@ -26,6 +26,7 @@ pub mod mirror;
 pub mod moves;
 pub mod operator;
 pub mod partition;
+pub mod plans;
 pub mod problem;
 pub mod producer;
 pub mod quota;

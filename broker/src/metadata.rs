@@ -13,6 +13,7 @@ pub mod codec;
 pub mod configs;
 mod decoys;
 mod duties;
+mod goals;
 pub mod image;
 mod internal;
 pub mod membership;

@@ -11,13 +11,14 @@ use api::Catalogue;
 use api::access::{Operation, Policy, Principal, Resource};
 use api::metadata::{BrokerEndpoint, TopicKey, TopicView};
 use api::mirror::MirroredTopic;
+use api::plans::{Dependent, Goal, PlanError, PlannedMove};
 use api::replication::ReplicationView;
 use bytes::Bytes;
 use model::ids::{BrokerId, ShardId, TopicPartition};
 
 use super::codec::encode_image;
 use super::view::{replication_view, topic_view};
-use super::{Image, shard_of};
+use super::{Image, goals, shard_of};
 
 impl Catalogue for Image {
     fn topics_after(&self, name: &str, count: usize) -> Vec<TopicView> {
@@ -75,6 +76,14 @@ impl Catalogue for Image {
 
     fn replication(&self) -> ReplicationView {
         replication_view(self)
+    }
+
+    fn plan(&self, goal: &Goal) -> Result<Vec<PlannedMove>, PlanError> {
+        goals::plan(self, goal)
+    }
+
+    fn dependents(&self, broker: BrokerId) -> Vec<Dependent> {
+        goals::dependents(self, broker)
     }
 
     fn topic_count(&self) -> usize {

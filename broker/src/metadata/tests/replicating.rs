@@ -2,6 +2,7 @@
 
 mod leaving;
 mod moving;
+mod plans;
 
 use std::collections::{BTreeMap, BTreeSet};
 
