@@ -23,7 +23,7 @@ use std::path::Path;
 pub(crate) use endpoint::Endpoint;
 pub(crate) use keys::{KEYS, find as find_key, markdown};
 pub(crate) use spelling::{nearest_switch, nearest_word};
-pub(crate) use value::{is_off, number};
+pub(crate) use value::{is_off, number, size};
 
 use api::operator::Setting;
 

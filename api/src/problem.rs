@@ -130,6 +130,18 @@ problems! {
     UNKNOWN_BROKER = "RMQ-2022" 404 "there is no such broker",
         "it has not joined yet, or it was decommissioned",
         "`rapidmq cluster status` lists the brokers";
+    /// A move, its cancellation or a drain is refused.
+    NO_MOVE = "RMQ-2023" 409 "the plan cannot be carried out",
+        "a rule for replicas forbids it, or the cluster has changed since it was made",
+        "correct what the message names, and ask for the plan again; docs/moving.md has the rules";
+    /// A drain finds no broker for a replica.
+    TOO_FEW_BROKERS = "RMQ-2024" 409 "too few brokers would remain",
+        "each replica of a partition needs a running broker of its own, which is not draining",
+        "start or add a broker first, or move the partition to fewer replicas";
+    /// A plan needs a broker that is down.
+    BROKER_NEEDED = "RMQ-2025" 409 "the plan needs a broker that is down",
+        "records are copied from a leader, and only to brokers that run",
+        "`rapidmq cluster status` names the brokers to start, and what to do if that is impossible";
     /// No such partition.
     UNKNOWN_PARTITION = "RMQ-3001" 404 "there is no such partition",
         "the topic has fewer, or does not exist",

@@ -5,11 +5,14 @@
 //! Invariants: every view is that of one broker, and needs no metadata quorum.
 //! Source: docs/cluster-status.md#status.
 
+use std::time::Duration;
+
 use model::ids::{BrokerId, PartitionId};
 use model::offset::{LeaderEpoch, Offset};
 
 use crate::error::MetadataError;
 use crate::metadata::{BrokerEndpoint, PartitionView};
+use crate::moves::{Duty, Moving};
 
 /// Whether a broker serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -33,6 +36,10 @@ pub struct Pulse {
     pub unreachable: Vec<BrokerId>,
     /// Committed records that brokers lack. Without a controller, only partitions led here count.
     pub lag: Vec<(BrokerId, u64)>,
+    /// Bytes that moves still have to copy.
+    pub backlog_bytes: u64,
+    /// The time for that at the recent pace; `None` while the backlog does not fall.
+    pub time_left: Option<Duration>,
 }
 
 impl Pulse {
@@ -60,6 +67,8 @@ pub struct ReplicationView {
     pub growing: u64,
     /// The partitions below strength, worst first.
     pub weak: Vec<WeakPartition>,
+    /// The running moves.
+    pub moves: Vec<Moving>,
 }
 
 /// One registered broker.
@@ -69,6 +78,10 @@ pub struct NodeView {
     pub endpoint: BrokerEndpoint,
     /// Whether it serves.
     pub standing: Standing,
+    /// Whether it takes replicas.
+    pub duty: Duty,
+    /// Its replicas that are not moving away, apart from its audit log.
+    pub staying: u64,
     /// Cores that are silent or whose disk stalls.
     pub unfit_cores: usize,
     /// Partitions that it leads.

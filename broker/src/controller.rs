@@ -7,6 +7,7 @@
 
 mod context;
 mod cores;
+mod countdown;
 pub mod election;
 mod growth;
 mod homing;

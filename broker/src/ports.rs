@@ -170,6 +170,8 @@ pub struct CoreHealth {
     pub is_disk_stalled: bool,
     /// For each follower, the committed records that it lacks in the partitions that this core leads.
     pub lag: Vec<(BrokerId, u64)>,
+    /// Bytes that the new replicas of those partitions have to copy for their moves.
+    pub backlog_bytes: u64,
 }
 
 /// How far one replica's log reaches.

@@ -7,10 +7,14 @@
 
 pub(crate) mod elections;
 mod findings;
+pub(crate) mod moves;
+pub(crate) mod stop;
+
+use std::sync::Arc;
 
 use api::access::{Operation, Resource};
 use api::replication::{NodeView, Pulse, ReplicationView, Standing, WeakPartition, Weakness};
-use api::{ClusterCommand, ClusterReply, Problem, Reply};
+use api::{Catalogue, ClusterCommand, ClusterReply, Problem, Reply};
 use model::ids::BrokerId;
 use model::meter::table;
 use serde_json::{Value, json};
@@ -37,12 +41,7 @@ const WEAKNESSES: [Weakness; 4] = [
 pub(crate) async fn status(ask: Ask) -> Result<Answer, Problem> {
     let serving = serving(&ask.desk)?;
     let pulse = pulse(&ask).await?;
-    let view = ask
-        .desk
-        .state
-        .catalogue()
-        .ok_or_else(Ask::no_answer)?
-        .replication();
+    let view = catalogue(&ask)?.replication();
     let mut partitions = json!({ "total": view.partitions, "not_preferred": view.not_preferred });
     for weakness in WEAKNESSES {
         partitions[word(weakness)] = count(&view, weakness).into();
@@ -60,6 +59,7 @@ pub(crate) async fn status(ask: Ask) -> Result<Answer, Problem> {
         "nodes": view.nodes.iter().map(|one| node(one, &pulse)).collect::<Value>(),
         "partitions": partitions,
         "below_strength": visible.take(LISTED_MAX).map(partition).collect::<Value>(),
+        "moves": progress(&ask, &view, &pulse),
         "problems": problems.map(|(what, fix)| json!({ "what": what, "fix": fix })).collect::<Value>(),
     })))
 }
@@ -113,6 +113,35 @@ pub(crate) fn gauges(view: &ReplicationView, pulse: Option<&Pulse>) -> Vec<Liste
     listed
 }
 
+fn catalogue(ask: &Ask) -> Result<Arc<dyn Catalogue>, Problem> {
+    ask.desk.state.catalogue().ok_or_else(Ask::no_answer)
+}
+
+fn progress(ask: &Ask, view: &ReplicationView, pulse: &Pulse) -> Value {
+    let visible = view.moves.iter().filter(|one| {
+        ask.visitor
+            .may(Operation::Describe, Resource::Topic(&one.topic))
+    });
+    let items = visible.take(LISTED_MAX).map(|one| {
+        json!({
+            "topic": one.topic,
+            "partition": one.partition.get(),
+            "from": numbers(&one.original),
+            "to": numbers(&one.target),
+            "waits_for": numbers(&one.awaited),
+            "throttle": one.throttle,
+        })
+    });
+    // The backlog is measured now and then, so it outlives the last move and follows the first.
+    let is_measured = !view.moves.is_empty() && pulse.backlog_bytes > 0;
+    json!({
+        "partitions": view.moves.len(),
+        "bytes_left": is_measured.then_some(pulse.backlog_bytes),
+        "seconds_left": pulse.time_left.filter(|_| is_measured).map(|left| left.as_secs() + 1),
+        "items": items.collect::<Value>(),
+    })
+}
+
 fn node(node: &NodeView, pulse: &Pulse) -> Value {
     let id = node.endpoint.id;
     let state = match node.standing {
@@ -133,6 +162,8 @@ fn node(node: &NodeView, pulse: &Pulse) -> Value {
         "port": node.endpoint.port,
         "state": state,
         "role": role,
+        "duty": node.duty.word(),
+        "staying": node.staying,
         "leaders": node.leaders,
         "replicas": node.replicas,
         "in_sync": node.in_sync,

@@ -7,8 +7,12 @@
 
 mod elect;
 mod invite;
+mod may_stop;
+mod moves;
+mod plan;
 mod status;
 
+use api::moves::Duty;
 use clap::Subcommand;
 
 use super::failure::Failure;
@@ -21,6 +25,16 @@ pub(crate) enum Verb {
     Status(status::Status),
     /// Return partitions to their preferred leaders, or give a partition a leader at a loss.
     Elect(elect::Elect),
+    /// Move partitions to other brokers, cancel moves, or show them.
+    Reassign(moves::Reassign),
+    /// Even out the replicas and leaders of all brokers.
+    Balance(plan::Terms),
+    /// Move all replicas off a broker, and keep new ones away.
+    Drain(moves::Empty),
+    /// Drain a broker, and then remove it from the cluster.
+    Decommission(moves::Empty),
+    /// Say whether a broker can stop without interrupting a partition or the quorum.
+    MayStop(may_stop::MayStop),
 }
 
 /// Runs a cluster verb.
@@ -32,5 +46,10 @@ pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
         Verb::Invite(args) => invite::run(args),
         Verb::Status(args) => status::run(args),
         Verb::Elect(args) => elect::run(args),
+        Verb::Reassign(args) => moves::reassign(args),
+        Verb::Balance(terms) => moves::balance(terms),
+        Verb::Drain(args) => moves::empty(args, Duty::Draining),
+        Verb::Decommission(args) => moves::empty(args, Duty::Leaving),
+        Verb::MayStop(args) => may_stop::run(args),
     }
 }

@@ -183,6 +183,11 @@ pub(crate) fn number(text: &str) -> Option<u64> {
     quantity(text, BYTES).or_else(|| quantity(text, TIME))
 }
 
+/// A number of bytes, with an optional unit.
+pub(crate) fn size(text: &str) -> Option<u64> {
+    quantity(text, BYTES)
+}
+
 fn quantity(text: &str, units: &[Unit]) -> Option<u64> {
     let (digits, unit) = text.split_at(
         text.find(|c: char| !c.is_ascii_digit())

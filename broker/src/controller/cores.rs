@@ -91,6 +91,10 @@ impl Cores {
         total_lag(self.0.iter().flat_map(|core| &core.health.lag))
     }
 
+    pub(super) fn backlog_bytes(&self) -> u64 {
+        self.0.iter().map(|core| core.health.backlog_bytes).sum()
+    }
+
     pub(super) fn tell_all(&self, context: &mut Context, notice: &Notice) {
         debug_assert!(
             !self.0.is_empty(),

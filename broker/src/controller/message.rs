@@ -20,8 +20,17 @@ use crate::metadata::codec::{put_list, take_list};
 use crate::metadata::{BrokerEpoch, Registration, Routes};
 use crate::ports::LogSummary;
 
-const HEARTBEAT: RecordKind = first_version(1);
-const ACK: RecordKind = first_version(2);
+/// Version 1 of these two lacks the backlog at the end.
+const HEARTBEAT: RecordKind = RecordKind {
+    kind: 1,
+    version: 2,
+};
+const ACK: RecordKind = RecordKind {
+    kind: 2,
+    version: 2,
+};
+const HEARTBEAT_1: RecordKind = first_version(1);
+const ACK_1: RecordKind = first_version(2);
 const REGISTER: RecordKind = first_version(3);
 const REFUSED: RecordKind = first_version(4);
 const SUMMARIZE: RecordKind = first_version(5);
@@ -71,6 +80,8 @@ pub struct Heartbeat {
     pub down: Vec<(BrokerId, BrokerEpoch)>,
     /// Records that followers lack in the partitions that the sender leads.
     pub lag: Vec<(BrokerId, u64)>,
+    /// Bytes that the moves of those partitions have to copy.
+    pub backlog_bytes: u64,
 }
 
 /// The answer to a heartbeat.
@@ -88,6 +99,8 @@ pub struct Ack {
     pub index: MetaIndex,
     /// Records that brokers lack in all partitions.
     pub lag: Vec<(BrokerId, u64)>,
+    /// Bytes that all moves have to copy.
+    pub backlog_bytes: u64,
 }
 
 /// The logs of one core.
@@ -114,6 +127,7 @@ impl Message {
                     .u64(ack.stamp.as_nanos());
                 put_optional(out, ack.lease.map(Instant::as_nanos), Writer::u64);
                 put_lag(out.u64(ack.index.get()), &ack.lag);
+                out.u64(ack.backlog_bytes);
             }),
             Self::Register(new) => out.record(REGISTER, |out| put_registration(out, new)),
             Self::Refused(incarnation) => out.record(REFUSED, |out| {
@@ -147,14 +161,15 @@ impl Message {
         frame.end()?;
         let from = &mut record.body;
         let message = match record.kind {
-            HEARTBEAT => Self::Heartbeat(take_heartbeat(from)?),
-            ACK => Self::Ack(Ack {
+            HEARTBEAT | HEARTBEAT_1 => Self::Heartbeat(take_heartbeat(from, record.kind)?),
+            ACK | ACK_1 => Self::Ack(Ack {
                 incarnation: from.array()?,
                 term: from.u64()?,
                 stamp: Instant::from_nanos(from.u64()?),
                 lease: take_optional(from, Reader::u64)?.map(Instant::from_nanos),
                 index: MetaIndex::new(from.u64()?),
                 lag: take_lag(from)?,
+                backlog_bytes: take_backlog(from, record.kind)?,
             }),
             REGISTER => Self::Register(Box::new(take_registration(from)?)),
             REFUSED => Self::Refused(from.array()?),
@@ -209,9 +224,10 @@ fn put_heartbeat(out: &mut Writer, beat: &Heartbeat) {
     );
     put_list(out, &beat.down, put_process);
     put_lag(out, &beat.lag);
+    out.u64(beat.backlog_bytes);
 }
 
-fn take_heartbeat(from: &mut Reader<'_>) -> Result<Heartbeat, DecodeError> {
+fn take_heartbeat(from: &mut Reader<'_>, kind: RecordKind) -> Result<Heartbeat, DecodeError> {
     Ok(Heartbeat {
         incarnation: from.array()?,
         term: from.u64()?,
@@ -222,7 +238,12 @@ fn take_heartbeat(from: &mut Reader<'_>) -> Result<Heartbeat, DecodeError> {
         unfit: take_shards(from)?,
         down: per_broker(from, take_process)?,
         lag: take_lag(from)?,
+        backlog_bytes: take_backlog(from, kind)?,
     })
+}
+
+fn take_backlog(from: &mut Reader<'_>, kind: RecordKind) -> Result<u64, DecodeError> {
+    if kind.version == 1 { Ok(0) } else { from.u64() }
 }
 
 fn put_lag(out: &mut Writer, lag: &[(BrokerId, u64)]) {

@@ -201,7 +201,8 @@ impl Controller {
             .contacts
             .iter()
             .filter(|(id, _)| context.image.is_active(**id));
-        let lag = total_lag(leaders.flat_map(|(_, contact)| &contact.beat.lag));
+        let beats = leaders.map(|(_, contact)| &contact.beat);
+        let lag = total_lag(beats.clone().flat_map(|beat| &beat.lag));
         let ack = Ack {
             incarnation,
             term,
@@ -209,6 +210,9 @@ impl Controller {
             lease,
             index: context.image.index(),
             lag,
+            backlog_bytes: beats
+                .map(|beat| beat.backlog_bytes)
+                .fold(0, u64::saturating_add),
         };
         context.send(from, Message::Ack(ack));
     }

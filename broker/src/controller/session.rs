@@ -15,6 +15,7 @@ use model::time::Instant;
 
 use super::context::Context;
 use super::cores::Cores;
+use super::countdown::Countdown;
 use super::message::{Ack, Heartbeat, Message, Summaries};
 use super::{Action, AgentConfig, LEASE_MAX, Note, Process, Refusal, SESSION_TIMEOUT};
 use crate::metadata::{BrokerEpoch, DAMAGE_MAX, Damage, Registration, Routes, Standing, shard_of};
@@ -53,6 +54,7 @@ pub(super) struct Session {
     ack: Option<(Ack, Instant)>,
     leases: VecDeque<(MetaIndex, Instant)>,
     lease_end: Instant,
+    countdown: Countdown,
     /// Heartbeats since the last acknowledgement of any controller.
     unanswered: usize,
     /// The index of the newest routes from another broker.
@@ -72,6 +74,7 @@ impl Session {
             ack: None,
             leases: VecDeque::new(),
             lease_end: Instant::ZERO,
+            countdown: Countdown::default(),
             unanswered: 0,
             borrowed: MetaIndex::default(),
             down: BTreeMap::new(),
@@ -143,6 +146,7 @@ impl Session {
             return;
         }
         self.unanswered = 0;
+        self.countdown.note(context.now, ack.backlog_bytes);
         if let Some(end) = ack.lease {
             if self.leases.len() == LEASES_WAITING_MAX {
                 self.leases.pop_front();
@@ -281,6 +285,8 @@ impl Session {
             voters: context.quorum.voters.clone(),
             unreachable: self.evidence(context).map(|(broker, _)| broker).collect(),
             lag: ack.map_or_else(|| self.cores.lag(), |(ack, _)| ack.lag.clone()),
+            backlog_bytes: ack.map_or(0, |(ack, _)| ack.backlog_bytes),
+            time_left: ack.and_then(|_| self.countdown.time_left()),
         }
     }
 
@@ -337,6 +343,7 @@ impl Session {
             unfit: self.cores.unfit(),
             down: self.evidence(context).collect(),
             lag: self.cores.lag(),
+            backlog_bytes: self.cores.backlog_bytes(),
         };
         context.send(controller, Message::Heartbeat(beat));
         if self.phase == Phase::Starting

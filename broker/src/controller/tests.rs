@@ -252,6 +252,7 @@ fn a_silent_core_or_a_stalled_disk_loses_its_leaderships() {
         Some(CoreHealth {
             is_disk_stalled: true,
             lag: Vec::new(),
+            backlog_bytes: 0,
         }),
     ] {
         let mut rig = Rig::new();
@@ -446,6 +447,7 @@ fn every_broker_learns_the_lag_and_notices_a_missing_controller() {
     rig.node(1).health = Some(CoreHealth {
         is_disk_stalled: false,
         lag: vec![(b(3), 21)],
+        backlog_bytes: 0,
     });
     rig.wait(750);
     let Answer::Pulse(pulse) = ask(&mut rig, 2, Question::Pulse) else {
@@ -461,4 +463,27 @@ fn every_broker_learns_the_lag_and_notices_a_missing_controller() {
         panic!("a pulse")
     };
     assert_eq!((pulse.controller, pulse.unreachable), (None, vec![b(3)]));
+}
+
+#[test]
+fn every_broker_learns_how_long_the_moves_still_take() {
+    let mut rig = Rig::new();
+    let mut report = |backlog_bytes| {
+        rig.node(1).health = Some(CoreHealth {
+            backlog_bytes,
+            ..CoreHealth::default()
+        });
+        rig.wait(1_000);
+        let Answer::Pulse(pulse) = ask(&mut rig, 2, Question::Pulse) else {
+            panic!("a pulse")
+        };
+        assert_eq!(pulse.backlog_bytes, 2 * backlog_bytes);
+        pulse.time_left.map(|left| left.as_secs())
+    };
+    assert_eq!(report(1_000), None);
+    let fast = (0..20).map(|second| report(990 - 10 * second)).last();
+    assert!(matches!(fast, Some(Some(78..=84))), "{fast:?}");
+    let slow = (0..40).map(|second| report(799 - second)).last();
+    assert!(matches!(slow, Some(Some(740..=800))), "{slow:?}");
+    assert_eq!((0..32).map(|_| report(760)).last(), Some(None));
 }

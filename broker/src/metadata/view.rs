@@ -67,6 +67,8 @@ pub fn replication_view(image: &Image) -> ReplicationView {
     let nodes = image.registrations().map(|broker| NodeView {
         endpoint: broker.endpoint.clone(),
         standing: broker.standing,
+        duty: image.duty(broker.id()),
+        staying: 0,
         unfit_cores: broker.unfit.len(),
         leaders: 0,
         replicas: 0,
@@ -75,6 +77,7 @@ pub fn replication_view(image: &Image) -> ReplicationView {
     let mut all = ReplicationView {
         nodes: nodes.collect(),
         partitions: image.partition_count(),
+        moves: image.moves(),
         ..ReplicationView::default()
     };
     debug_assert!(
@@ -88,6 +91,8 @@ pub fn replication_view(image: &Image) -> ReplicationView {
             for id in &state.replicas {
                 if let Ok(at) = all.nodes.binary_search_by_key(id, |node| node.endpoint.id) {
                     all.nodes[at].replicas += 1;
+                    all.nodes[at].staying +=
+                        u64::from(!state.removing.contains(id) && !topic.is_audit_log());
                     all.nodes[at].in_sync += u64::from(state.isr.contains(id));
                     all.nodes[at].leaders += u64::from(state.leader == Some(*id));
                 }

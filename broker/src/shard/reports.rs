@@ -40,6 +40,9 @@ pub(super) struct Reports {
     /// The lag of each follower in the running sweep, and in the last complete one.
     lag_so_far: BTreeMap<BrokerId, u64>,
     lag: BTreeMap<BrokerId, u64>,
+    /// The same for the bytes that moves have to copy.
+    backlog_so_far: u64,
+    backlog: u64,
     lines: BTreeMap<Severity, usize>,
 }
 
@@ -84,6 +87,7 @@ impl Shard {
                 self.report(Report::Health(CoreHealth {
                     is_disk_stalled: reports.is_disk_stalled,
                     lag: reports.lag.clone().into_iter().collect(),
+                    backlog_bytes: reports.backlog,
                 }));
             }
             Notice::Summarize { ticket, partitions } => self.summarize(ticket, partitions),
@@ -185,13 +189,15 @@ impl Shard {
             }
         }
         let page = self.replicas_after(self.peers.reports.swept, SWEEP_REPLICAS);
-        for (_, log) in &page {
+        for (tp, log) in &page {
             self.sweep(*log);
+            self.peers.reports.backlog_so_far += self.backlog_of(*tp, *log).unwrap_or(0);
         }
         let reports = &mut self.peers.reports;
         reports.swept = page.get(SWEEP_REPLICAS - 1).map(|(tp, _)| *tp);
         if reports.swept.is_none() {
             reports.lag = std::mem::take(&mut reports.lag_so_far);
+            reports.backlog = std::mem::take(&mut reports.backlog_so_far);
         }
     }
 
@@ -219,6 +225,20 @@ impl Shard {
             self.store.allow_purge(log, replicated.cleaned);
             self.send_marks(log);
         }
+    }
+
+    /// The bytes that the move of a led partition has to copy.
+    fn backlog_of(&self, tp: TopicPartition, log: LogId) -> Option<u64> {
+        let leader = &self.directory.replicated(log)?.leader;
+        let record = self
+            .image
+            .partition(tp)
+            .filter(|one| one.moving.is_some())?;
+        let behind = leader.followers().iter().filter(|one| !one.is_in_sync);
+        let awaited = behind.filter(|one| !record.removing.contains(&one.broker));
+        awaited
+            .map(|one| self.store.bytes_from(log, one.marks().stored))
+            .sum()
     }
 
     /// Asks to correct the record if it is wrong about holes in this log.

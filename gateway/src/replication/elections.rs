@@ -19,9 +19,10 @@ use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::body::Whole;
 
+/// All partitions, those of a topic, or one.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Preferred {
+pub(super) struct Chosen {
     topic: Option<String>,
     partition: Option<Whole>,
 }
@@ -100,12 +101,15 @@ pub(crate) async fn unclean(ask: Ask) -> Result<Answer, Problem> {
 }
 
 /// Reads the body. Serde alone would also take an array for a struct.
-fn object<T: DeserializeOwned>(ask: &Ask) -> Result<T, Problem> {
+pub(super) fn object<T: DeserializeOwned>(ask: &Ask) -> Result<T, Problem> {
     serde_json::from_value(Value::Object(ask.body_as()?))
         .map_err(|error| Problem::new(BAD_BODY, error.to_string()))
 }
 
-fn chosen(ask: &Ask, wanted: Preferred) -> Result<Option<Vec<(String, PartitionId)>>, Problem> {
+pub(super) fn chosen(
+    ask: &Ask,
+    wanted: Chosen,
+) -> Result<Option<Vec<(String, PartitionId)>>, Problem> {
     match (wanted.topic, wanted.partition) {
         (None, None) => Ok(None),
         (None, Some(_)) => Err(Problem::new(
@@ -147,7 +151,7 @@ fn replicas(plan: &UncleanPlan) -> Value {
     replicas.collect()
 }
 
-fn index(partition: Whole) -> PartitionId {
+pub(super) fn index(partition: Whole) -> PartitionId {
     PartitionId::new(u32::try_from(partition.0).unwrap_or(u32::MAX))
 }
 

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use api::moves::Duty;
 use api::replication::{NodeView, Pulse, ReplicationView, Standing, WeakPartition, Weakness};
 use model::ids::BrokerId;
 
@@ -30,9 +31,14 @@ pub(super) fn of(view: &ReplicationView, pulse: &Pulse) -> Vec<Finding> {
         )
     });
     let wait = || "wait; all brokers must be running for this".to_owned();
+    let members = view
+        .nodes
+        .iter()
+        .filter(|node| node.duty != Duty::Leaving)
+        .count();
     let due = [5, 3]
         .into_iter()
-        .find(|due| *due <= view.nodes.len())
+        .find(|due| *due <= members)
         .filter(|due| pulse.voters.len() < *due);
     let promotion = due.map(|due| {
         (
@@ -56,6 +62,7 @@ pub(super) fn of(view: &ReplicationView, pulse: &Pulse) -> Vec<Finding> {
         .into_iter()
         .chain(of_partitions(view))
         .chain(of_nodes(view, pulse))
+        .chain(of_moves(view))
         .chain([promotion, growth, pair]);
     all.flatten().collect()
 }
@@ -151,6 +158,34 @@ fn of_nodes(view: &ReplicationView, pulse: &Pulse) -> [Option<Finding>; 5] {
             "replicas are catching up",
             "wait; if the lag does not fall, check the log, the disk and the network",
         ),
+    ]
+}
+
+fn of_moves(view: &ReplicationView) -> [Option<Finding>; 2] {
+    let ids = |applies: &dyn Fn(&NodeView) -> bool| -> Vec<BrokerId> {
+        let nodes = view.nodes.iter().filter(|node| applies(node));
+        nodes.map(|node| node.endpoint.id).collect()
+    };
+    let is_awaited = |id| view.moves.iter().any(|one| one.awaited.contains(&id));
+    let missed = ids(&|node| node.standing != Standing::Active && is_awaited(node.endpoint.id));
+    let unfinished = ids(&|node| node.duty != Duty::Serving && node.staying > 0);
+    [
+        (!missed.is_empty()).then(|| {
+            (
+                format!("moves wait for {}", named(missed.into_iter())),
+                "start the process, or decommission that broker too".to_owned(),
+            )
+        }),
+        (!unfinished.is_empty()).then(|| {
+            (
+                format!(
+                    "{}: should be emptied, but some replicas are not moving",
+                    named(unfinished.into_iter())
+                ),
+                "repeat `rapidmq cluster drain` or `decommission`, or end it with --cancel"
+                    .to_owned(),
+            )
+        }),
     ]
 }
 

@@ -16,7 +16,7 @@ use crate::access::{Needs, On};
 use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::mirrors::requests as mirrors;
-use crate::replication::{self, elections};
+use crate::replication::{self, elections, moves, stop};
 use crate::security::{acls, audit, roles, tokens, users};
 use crate::topics::CHANGE;
 use crate::{
@@ -99,6 +99,11 @@ pub(super) const ROUTES: &[Route] = &[
     route!(GET "/v1/cluster/status" SEE_CLUSTER &[], replication::status),
     route!(POST "/v1/cluster/elections" ALTER_CLUSTER &[], elections::preferred),
     route!(POST "/v1/cluster/elections/unclean" ALTER_CLUSTER &[], elections::unclean),
+    route!(POST "/v1/cluster/moves" ALTER_CLUSTER CHANGE, moves::start),
+    route!(POST "/v1/cluster/moves/cancel" ALTER_CLUSTER CHANGE, moves::cancel),
+    route!(POST "/v1/cluster/balance" ALTER_CLUSTER CHANGE, moves::balance),
+    route!(POST "/v1/cluster/duties" ALTER_CLUSTER CHANGE, moves::set_duty),
+    route!(GET "/v1/cluster/may-stop" SEE_CLUSTER &["broker"], stop::may_stop),
     route!(GET "/v1/cores" SEE_CLUSTER &[], now |ask| Ok(Answer::json(&broker::cores(&ask.desk)?))),
     route!(GET "/v1/events" ALTER_CLUSTER events::PARAMETERS, now list_events),
     route!(GET "/v1/history" LOGIN history::READ, now history::read),

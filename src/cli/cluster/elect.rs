@@ -29,28 +29,29 @@ pub(crate) struct Elect {
 }
 
 pub(super) fn run(args: &Elect) -> Result<(), Failure> {
-    let target = args.target.as_deref();
-    let body = match target.and_then(|target| target.split_once('/')) {
-        Some((topic, index)) => {
-            let partition: u32 = index.parse().map_err(|_| {
-                Failure::new(Kind::Usage, format!("`{index}` is not a partition"))
-                    .why("partitions are numbered from 0")
-                    .fix(format!("for example {topic}/0"))
-            })?;
-            json!({ "topic": topic, "partition": partition })
-        }
-        None if args.unclean => {
-            return Err(Failure::new(Kind::Usage, "an unclean election needs one partition")
-                .why("each partition loses other records, and you must accept each loss")
-                .fix("name it as TOPIC/PARTITION; `rapidmq cluster status` lists those without a leader"));
-        }
-        None => json!({ "topic": target }),
-    };
-    if args.unclean {
-        unclean(args, body)
-    } else {
-        preferred(&args.asked, &body)
+    let body = chosen(args.target.as_deref())?;
+    if !args.unclean {
+        return preferred(&args.asked, &body);
     }
+    if body["partition"].is_null() {
+        return Err(Failure::new(Kind::Usage, "an unclean election needs one partition")
+            .why("each partition loses other records, and you must accept each loss")
+            .fix("name it as TOPIC/PARTITION; `rapidmq cluster status` lists those without a leader"));
+    }
+    unclean(args, body)
+}
+
+/// The fields of a request for `TOPIC[/PARTITION]`.
+pub(super) fn chosen(target: Option<&str>) -> Result<Value, Failure> {
+    let Some((topic, index)) = target.and_then(|target| target.split_once('/')) else {
+        return Ok(json!({ "topic": target }));
+    };
+    let partition: u32 = index.parse().map_err(|_| {
+        Failure::new(Kind::Usage, format!("`{index}` is not a partition"))
+            .why("partitions are numbered from 0")
+            .fix(format!("for example {topic}/0"))
+    })?;
+    Ok(json!({ "topic": topic, "partition": partition }))
 }
 
 fn preferred(asked: &Asked, body: &Value) -> Result<(), Failure> {

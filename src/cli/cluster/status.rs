@@ -8,6 +8,7 @@
 use clap::Args;
 use serde_json::Value;
 
+use super::plan;
 use crate::cli::http::Asked;
 use crate::cli::output::{self, Format, Listing, plain};
 use crate::failure::Failure;
@@ -22,7 +23,7 @@ pub(crate) struct Status {
 }
 
 pub(super) fn run(args: &Status) -> Result<(), Failure> {
-    let status = args.asked.open()?.get("v1/cluster/status")?;
+    let status = plan::status(&args.asked.open()?)?;
     match args.asked.output {
         Format::Table => show(&status),
         Format::Name => output::listing(&nodes(&status), Format::Name),
@@ -81,6 +82,7 @@ fn show(status: &Value) -> Result<(), Failure> {
     if weak.len() > SHOWN_MAX {
         output::line(" -o json lists more")?;
     }
+    show_moves(status)?;
     let problems = items(&status["problems"]);
     output::line(if problems.is_empty() {
         "no problems"
@@ -96,11 +98,27 @@ fn show(status: &Value) -> Result<(), Failure> {
     }
     if counts["not_preferred"] != 0 && !status["controller"].is_null() {
         output::line(&format!(
-            "note: `rapidmq cluster elect` returns {} partition(s) to their preferred leader",
+            "note: {} partition(s) are not with their preferred leader; `rapidmq cluster elect` returns them at once",
             counts["not_preferred"]
         ))?;
     }
     Ok(())
+}
+
+fn show_moves(status: &Value) -> Result<(), Failure> {
+    if status["moves"]["partitions"] != 0 {
+        output::line(&plan::progress(&status["moves"]))?;
+    }
+    let mut emptied = items(&status["nodes"])
+        .iter()
+        .filter(|node| node["duty"] != "serving");
+    emptied.try_for_each(|node| {
+        output::line(&format!(
+            "broker {} is {}",
+            node["id"],
+            plain(&node["duty"])
+        ))
+    })
 }
 
 fn nodes(status: &Value) -> Listing {
