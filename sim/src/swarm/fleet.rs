@@ -10,6 +10,7 @@ mod cores;
 mod damage;
 mod faults;
 mod life;
+mod moves;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -164,7 +165,11 @@ impl Clock {
 impl Fleet {
     pub(super) fn new(seed: u64, plan: Plan) -> Self {
         let mut prng = Prng::new(seed);
-        let nodes = pick(&mut prng, &[3, 3, 3, 3, 3, 3, 4, 5]);
+        // A cluster of three cannot give a node up.
+        let nodes = match plan.has(&[Fault::Decommission]) {
+            true => pick(&mut prng, &[4, 4, 5]),
+            false => pick(&mut prng, &[3, 3, 3, 3, 3, 3, 4, 5]),
+        };
         let machines = (0..nodes).map(|_| Machine {
             cores: pick(&mut prng, &[1, 1, 1, 2, 2, 3]),
             disk_id: prng.bytes16(),

@@ -22,11 +22,16 @@ const ELECTION_MS: u64 = 6_000;
 const QUORUM_MS: u64 = 15_000;
 /// Several timeouts and retries of a client or a follower.
 const PROGRESS_MS: u64 = 20_000;
+/// A command may wait this long for a leader, and still be committed.
+const PROPOSAL_MS: u64 = 5_100;
 const FOREVER_MS: u64 = 1_000_000;
 
 impl Run {
     pub(super) fn recover(&mut self) -> Result<(), String> {
         self.fleet.heal();
+        if self.plan.has(&[Fault::Decommission]) {
+            self.pass(PROPOSAL_MS)?;
+        }
         self.await_strength()?;
         self.await_clients("L5 an operator's request does not end", |role| {
             matches!(role, Role::Operator(_))
@@ -65,7 +70,7 @@ impl Run {
             })
         })?;
         self.expect(
-            "L5 the segments of a deleted topic stay",
+            "L5 the segments of a deleted or moved replica stay",
             PROGRESS_MS,
             Self::deleted_segment,
         )
@@ -74,6 +79,11 @@ impl Run {
     /// Waits for the quorum, for every node, for leaders, and for full in-sync sets.
     pub(super) fn await_strength(&mut self) -> Result<(), String> {
         self.await_controller(None)?;
+        self.expect(
+            "L3 a move or a decommission does not end",
+            PROGRESS_MS,
+            |run| run.fleet.finish_moves(),
+        )?;
         let nodes = self.fleet.machines.len();
         self.expect("L5 a node does not serve", PROGRESS_MS, |run| {
             let is_up = |node: &usize| {
@@ -93,7 +103,7 @@ impl Run {
             let wanted = if partition.topic.starts_with("__") {
                 3
             } else {
-                2
+                2 - usize::from(partition.was_moved)
             };
             partition.record.isr.len() >= partition.record.replicas.len().max(wanted)
         })
@@ -244,18 +254,29 @@ impl Run {
             .fleet
             .machines
             .iter_mut()
-            .filter(|machine| machine.life == 1);
+            .enumerate()
+            .filter(|(_, machine)| machine.life == 1);
         machines
-            .flat_map(|machine| machine.disk.durable_mut().files())
-            .map(|(path, _)| path)
-            .find(|path| {
+            .flat_map(|(node, machine)| {
+                machine
+                    .disk
+                    .durable_mut()
+                    .files()
+                    .into_iter()
+                    .map(move |(path, _)| (node, path))
+            })
+            .find(|(node, path)| {
                 let ["p", topic, partition, _] = path.split('/').collect::<Vec<_>>()[..] else {
                     return false;
                 };
                 path.ends_with(".seg")
-                    && parse_partition(topic, partition)
-                        .is_some_and(|tp| image.is_deleted(tp.topic))
+                    && parse_partition(topic, partition).is_some_and(|tp| {
+                        image
+                            .partition(tp)
+                            .is_none_or(|record| !record.replicas.contains(&broker_of(*node)))
+                    })
             })
+            .map(|(node, path)| format!("n{} {path}", node + 1))
     }
 
     fn await_writers(

@@ -118,6 +118,12 @@ NoRoomForRaft,
 StorageError,
         /// A topic was deleted.
         TopicDeleted,
+        /// A move dropped an original replica.
+        Moved,
+        /// A move dropped a new replica.
+        MoveCancelled,
+        /// A decommissioned node exited.
+        Removed,
 /// A topic got another partition.
 PartitionAdded,
         /// A client got NOT_ENOUGH_REPLICAS.

@@ -8,6 +8,8 @@
 use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
+use kafka_wire::AlterPartitionReassignmentsRequest;
+use kafka_wire::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_wire::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
 use kafka_wire::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_wire::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -37,6 +39,8 @@ pub(super) enum Chore {
     GrowScratch(i32),
     MinIsr(&'static str, u64),
     Trim(i64),
+    /// A partition and its target, with one digit for each broker. Zero cancels its move.
+    Move(&'static str, i32, i32),
     ListEnd,
 }
 
@@ -54,6 +58,19 @@ pub(super) fn partitions_of(topic: &str) -> i32 {
     } else {
         1
     }
+}
+
+fn reassignment(name: &'static str, index: i32, target: i32) -> Bytes {
+    let digits = std::iter::successors(Some(target), |rest| Some(rest / 10));
+    let brokers = digits.take_while(|rest| *rest > 0).map(|rest| rest % 10);
+    let mut partition = ReassignablePartition::default();
+    (partition.partition_index, partition.replicas) =
+        (index, (target > 0).then(|| brokers.collect()));
+    let mut topic = ReassignableTopic::default();
+    (topic.name, topic.partitions) = (StrBytes::from(name), vec![partition]);
+    let mut request = AlterPartitionReassignmentsRequest::default();
+    (request.topics, request.timeout_ms) = (vec![topic], TIMEOUT_MS);
+    frame(&request, VERSION, 0)
 }
 
 impl Operator {
@@ -102,6 +119,7 @@ impl Operator {
             | (Chore::Create(..), 36)
             | (Chore::GrowScratch(_), 3 | 37)
             | (Chore::DeleteScratch | Chore::MinIsr(..), 3 | 100)
+            | (Chore::Move(..), 3 | 39 | 85)
             | (Chore::Trim(_), 1 | 3) => {}
             // Too few brokers are active.
             (Chore::Create(..) | Chore::GrowScratch(_), 38) => return Ok(()),
@@ -150,6 +168,9 @@ impl Chore {
                 request.resources = vec![resource];
                 (Target::Any, frame(&request, VERSION, 0))
             }
+            Self::Move(topic, partition, target) => {
+                (Target::Any, reassignment(topic, partition, target))
+            }
             Self::Trim(offset) => {
                 let mut partition = DeleteRecordsPartition::default();
                 partition.offset = offset;
@@ -193,6 +214,11 @@ impl Chore {
                     .1
                     .responses[0]
                     .error_code
+            }
+            Self::Move(..) => {
+                let (_, answer) = response::<AlterPartitionReassignmentsRequest>(inbox, VERSION)?;
+                let topic = answer.responses.first();
+                topic.map_or(answer.error_code, |topic| topic.partitions[0].error_code)
             }
             Self::Trim(_) => {
                 response::<DeleteRecordsRequest>(inbox, VERSION)?.1.topics[0].partitions[0]

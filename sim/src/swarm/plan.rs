@@ -89,6 +89,12 @@ AddPartition,
         Elect,
         /// An operator makes the node the leader of a leaderless scratch partition.
         ElectUnclean,
+        /// An operator gives a partition other replicas, the node among them.
+        Move,
+        /// An operator cancels the running moves.
+        CancelMoves,
+        /// An operator decommissions the node, and later lets it join with an empty disk.
+        Decommission,
     }
 }
 
@@ -162,6 +168,11 @@ const MOTIFS: &[&str] = &[
     "+200 CutData Leader 200, +20 Elect Follower 0, Cut+0 StallDisk Actor 200, +0 Elect Actor 0",
     // A leader dies with a request in flight.
     "+100 CutData Follower 2500, Shrink+0 MuteControl Actor 500, +0 Kill Actor 300",
+    // A move loses a node just before its end, or is cancelled then (KAFKA-15665).
+    "+200 Move Any 0, +0 Move Any 0, Expansion+0 Kill Actor 400, +300 Move Any 0, Moved+0 PowerCut Any 200",
+    "+200 CutData Follower 900, +0 Move Any 0, +0 Move Any 0, Expansion+0 CancelMoves Any 0, +30 Move Subject 0",
+    // The controller dies while a voter leaves.
+    "+200 Decommission Controller 0, JointVoters+0 Kill Actor 500",
     // A voter restarts after its vote.
     "+100 Kill Controller 300, Vote+0 Kill Actor 1",
     // A voter's newest entry rots before the voter has heard that it is committed.
@@ -190,6 +201,7 @@ const AIMS: &[Rare] = &[
     Rare::NewController,
     Rare::Registered,
     Rare::JointVoters,
+    Rare::Moved,
     Rare::SnapshotInstalled,
     Rare::Rebalance,
 ];

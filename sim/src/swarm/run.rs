@@ -5,12 +5,13 @@
 //! Invariants: every wait is bounded in virtual time, and a run is bounded in events.
 //! Source: docs/design/testing.md#cluster-simulation.
 
+use broker::metadata::OFFSETS_TOPIC;
 use model::prng::Prng;
 use model::time::Instant;
 
 use super::classic::Classic;
 use super::fleet::{Fleet, Happened};
-use super::net::node_of;
+use super::net::{broker_of, node_of};
 use super::notes::Rare;
 use super::operator::{Chore, Operator, partitions_of};
 use super::plan::{Fault, Plan, Step, Whom, below_one_of, index, pick};
@@ -47,7 +48,7 @@ pub(super) struct Run {
     pub(super) pace: Pace,
     pub(super) events: u64,
     pub(super) topics: Vec<&'static str>,
-    plan: Plan,
+    pub(super) plan: Plan,
     burst_until: Instant,
     /// The actor and the subject of the last awaited state.
     aim: (usize, usize),
@@ -206,6 +207,8 @@ impl Run {
                 let missing = (1..).find(|index| self.fleet.truth.find(SCRATCH, *index).is_none());
                 self.order(Chore::GrowScratch(missing.unwrap_or(1) + 1));
             }
+            Fault::Move => self.move_partition(step.whom),
+            Fault::CancelMoves => self.cancel_moves(),
             Fault::Recreate => {
                 self.order(Chore::DeleteScratch);
                 self.create(SCRATCH);
@@ -214,6 +217,39 @@ impl Run {
                 .victims(step.whom)
                 .into_iter()
                 .for_each(|node| self.fleet.strike(fault, node, step.lasts_ms)),
+        }
+    }
+
+    fn move_partition(&mut self, whom: Whom) {
+        let mut target = self.victims(whom);
+        let (nodes, prng) = (self.fleet.machines.len(), &mut self.fleet.net.prng);
+        let any = pick(prng, &self.topics);
+        let topic = pick(prng, &[TICKS, TICKS, any, any, OFFSETS_TOPIC]);
+        // A sole replica may lose records if its disk is damaged or its topic is in memory.
+        let least = 1 + usize::from(topic != TICKS || self.plan.has(DAMAGE));
+        let factor = pick(prng, &[least, 2, 3, 3, nodes]);
+        target.truncate(1);
+        while target.len() < factor {
+            let node = index(prng, nodes);
+            target.extend((!target.contains(&node)).then_some(node));
+        }
+        let digits = target
+            .into_iter()
+            .map(|node| broker_of(node).get().cast_signed());
+        let partition = pick(prng, &[0, 0, partitions_of(topic) - 1]);
+        self.order(Chore::Move(
+            topic,
+            partition,
+            digits.fold(0, |all, id| 10 * all + id),
+        ));
+    }
+
+    fn cancel_moves(&mut self) {
+        for one in self.fleet.truth.image.moves() {
+            let mut topics = self.topics.iter().chain(&[OFFSETS_TOPIC]);
+            if let Some(topic) = topics.find(|topic| **topic == one.topic).copied() {
+                self.order(Chore::Move(topic, one.partition.get().cast_signed(), 0));
+            }
         }
     }
 

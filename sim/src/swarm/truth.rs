@@ -247,7 +247,12 @@ fn judge_change(
         return Ok(());
     }
     require("S11 a leader epoch was skipped", || {
-        new.leader_epoch <= old.leader_epoch.next()
+        // Dropping replicas takes an epoch of its own, and the same entry may change the leader.
+        let has_dropped = old.replicas.iter().any(|one| !new.replicas.contains(one));
+        new.leader_epoch.get() <= old.leader_epoch.get() + 1 + u32::from(has_dropped)
+    })?;
+    require("S10 a move ended before its target was in sync", || {
+        !has_moved(old, new) || new.isr.len() == new.replicas.len()
     })?;
     new.isr
         .iter()
@@ -269,6 +274,11 @@ fn judge_change(
         })
 }
 
+/// Whether a replica was dropped that the partition had before its move.
+fn has_moved(old: &PartitionState, new: &PartitionState) -> bool {
+    old.original().iter().any(|one| !new.replicas.contains(one))
+}
+
 fn count_change(partition: &Partition, new: &PartitionState, notes: &mut Notes) {
     let old = &partition.record;
     let Some(leader) = new.leader else { return };
@@ -281,6 +291,11 @@ fn count_change(partition: &Partition, new: &PartitionState, notes: &mut Notes) 
             old.leader != new.leader && !partition.proposed.is_empty(),
         ),
         (Rare::Holed, !new.holed.is_empty()),
+        (Rare::Moved, has_moved(old, new)),
+        (
+            Rare::MoveCancelled,
+            new.replicas.len() < old.replicas.len() && !has_moved(old, new),
+        ),
     ];
     for (rare, _) in states.into_iter().filter(|(_, is_reached)| *is_reached) {
         notes.reach(rare, node_of(leader));
@@ -302,6 +317,7 @@ fn describe(record: &PartitionState) -> impl std::fmt::Display {
             ("isr", &record.isr),
             ("elr", &record.elr),
             ("adding", &record.adding),
+            ("removing", &record.removing),
             ("restarted", &record.restarted),
             ("holed", &record.holed),
         ];

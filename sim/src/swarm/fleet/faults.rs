@@ -85,8 +85,14 @@ impl Fleet {
             Fault::ClockJump => self.jump_clock(node),
             Fault::Elect => self.elect(node, ElectionKind::Preferred),
             Fault::ElectUnclean => self.elect(node, ElectionKind::Unclean),
+            Fault::Decommission => self.decommission(node),
             // The operator's Kafka client sends these.
-            Fault::AddPartition | Fault::MinIsr | Fault::DeleteRecords | Fault::Recreate => {}
+            Fault::AddPartition
+            | Fault::Move
+            | Fault::CancelMoves
+            | Fault::MinIsr
+            | Fault::DeleteRecords
+            | Fault::Recreate => {}
         }
     }
 
@@ -140,6 +146,7 @@ impl Fleet {
         self.machines.iter().enumerate().all(|(node, machine)| {
             let voters = &machine.voters;
             registered_disk(image, node) == Some(machine.disk_id)
+                && image.leaving().next().is_none()
                 && voters.len() == (nodes - 1) | 1
                 && voters.iter().all(|voter| ids.contains(voter))
         })

@@ -252,6 +252,18 @@ impl Fleet {
     }
 
     pub(super) fn handle_fatal(&mut self, at: Address, fatal: &Fatal) {
+        if fatal.reason == Reason::Expelled {
+            // The process may be the first to apply its removal.
+            if let Some(image) = self
+                .process(at)
+                .map(|process| Arc::clone(process.node.image()))
+            {
+                self.truth.observe_image(at.node, &image, &mut self.notes);
+            }
+            if self.is_removed(at) {
+                return self.recycle(at.node);
+            }
+        }
         match self.process(at).and_then(|process| process.doom) {
             Some((Fault::WriteError, down_ms)) if fatal.reason == Reason::DiskWriteFailed => {
                 self.notes.reach(Rare::DiskFailed, at.node);

@@ -15,9 +15,10 @@ use broker::peer::{ReplicaView, Role};
 use model::ids::{BrokerId, TopicPartition};
 use model::offset::{LeaderEpoch, Offset};
 use model::time::Instant;
+use storage::LogId;
 
 use super::history::History;
-use super::{TRIMMED, VOLATILE, describe, require};
+use super::{TRIMMED, VOLATILE, describe, has_moved, require};
 use crate::swarm::net::{Address, NODES_MAX, broker_of, node_of};
 use crate::swarm::notes::{Notes, Rare};
 
@@ -40,6 +41,7 @@ pub(in crate::swarm) enum Excuse {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::swarm) struct Seen {
     life: u64,
+    log: LogId,
     role: Role,
     epoch: LeaderEpoch,
     pub(in crate::swarm) start: u64,
@@ -74,6 +76,8 @@ pub(in crate::swarm) struct Partition {
     pub(in crate::swarm) history: History,
     /// Whether an operator has asked for an unclean election.
     pub(in crate::swarm) is_loss_accepted: bool,
+    /// Whether an operator has chosen its replicas.
+    pub(in crate::swarm) was_moved: bool,
     /// The epoch of each committed offset.
     committed: Vec<Option<LeaderEpoch>>,
     /// The newest epoch whose leader has committed anything.
@@ -116,6 +120,7 @@ impl Partition {
             replicas: Default::default(),
             history: History::default(),
             is_loss_accepted: false,
+            was_moved: false,
             committed: Vec::new(),
             committed_in: LeaderEpoch::ZERO,
             start: 0,
@@ -191,6 +196,7 @@ impl Partition {
                 .iter_mut()
                 .for_each(|replica| replica.agreed = 0);
         }
+        self.was_moved |= has_moved(&self.record, record) || record.moving.is_some();
         self.record = record.clone();
         self.changed_at = notes.now;
         self.proposed.clear();
@@ -230,6 +236,7 @@ impl Partition {
         }
         let seen = Seen {
             life: at.life,
+            log: view.log,
             role: view.role,
             epoch: view.leader_epoch,
             start: view.bounds.log_start.get(),
@@ -244,7 +251,9 @@ impl Partition {
         if seen.end > OFFSET_MAX {
             return notes.fail("S8 the offsets of a log jumped", &self);
         }
-        let is_new_process = before.is_some_and(|before| before.life != at.life);
+        // A replica that has moved away and back has a new log, and is judged like one of a new process.
+        let is_new_process =
+            before.is_some_and(|before| (before.life, before.log) != (at.life, view.log));
         if was_cutting || is_new_process || seen.end < replica.epochs.len() as u64 {
             *replica = Replica {
                 excuse: replica.excuse,
@@ -278,7 +287,7 @@ impl Partition {
     fn count(&self, node: usize, [before, seen]: [Seen; 2], notes: &mut Notes) {
         let leads = seen.role == Role::Leader;
         let is_elected = leads && before.role != Role::Leader;
-        let is_same = before.life == seen.life;
+        let is_same = (before.life, before.log) == (seen.life, seen.log);
         let states = [
             (Rare::Elected, is_elected),
             (
