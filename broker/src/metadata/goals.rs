@@ -27,9 +27,11 @@ pub(super) fn plan(image: &Image, goal: &Goal) -> Result<Vec<PlannedMove>, PlanE
             return Err(PlanError::UnknownBroker(broker));
         }
         Goal::Duty(broker, Duty::Serving) => {
-            let away = image
-                .moving()
-                .filter(|(_, state)| state.removing.contains(&broker));
+            // A move that also empties another broker goes on, or that one would wait for ever.
+            let is_needed = |one: &BrokerId| *one != broker && image.duty(*one) != Duty::Serving;
+            let away = image.moving().filter(|(_, state)| {
+                state.removing.contains(&broker) && !state.removing.iter().any(is_needed)
+            });
             away.map(|(tp, _)| (tp, None)).collect()
         }
         Goal::Duty(broker, Duty::Draining | Duty::Leaving) => {

@@ -29,9 +29,10 @@ impl PartitionState {
     pub(super) fn aim(&mut self, target: &[BrokerId], throttle: Option<u64>) {
         debug_assert!(!target.is_empty(), "a partition keeps a replica");
         let original = self.original().to_vec();
-        // An unfinished copy for an earlier target is of no use any more.
+        // An unfinished copy for an earlier target is of no use any more, unless an unclean election may need it.
         let is_useful = |one: &BrokerId| {
-            target.contains(one) || original.contains(one) || !self.adding.contains(one)
+            let is_unfinished = self.adding.contains(one) && !self.isr.is_empty();
+            target.contains(one) || original.contains(one) || !is_unfinished
         };
         let useful: Vec<BrokerId> = self.replicas.iter().copied().filter(is_useful).collect();
         self.keep_only(&useful);
@@ -48,15 +49,23 @@ impl PartitionState {
 
     /// Ends the move if its target can do without the other replicas. Call [`Self::settle`] afterwards.
     pub(super) fn try_finish(&mut self) -> bool {
-        let is_intact = |one: BrokerId| !self.holed.contains(&one);
         let is_ready = self.moving.is_some()
             && self.target().all(|one| self.isr.contains(&one))
-            // A replica that leaves may have the only copy of a range.
-            && (self.target().any(is_intact) || !self.isr.iter().copied().any(is_intact));
+            && !self.has_leaver_with_more();
         if is_ready {
             self.end_move(&self.target().collect::<Vec<_>>());
         }
         is_ready
+    }
+
+    /// Whether a replica that leaves, in sync or not, may have the only copy of a range.
+    fn has_leaver_with_more(&self) -> bool {
+        debug_assert!(self.moving.is_some(), "only a move has leavers");
+        // The copies of a sole replica have its holes, so waiting would gain nothing.
+        let is_inherited = matches!(self.original(), [only] if self.holed.contains(only));
+        !self.removing.is_empty()
+            && !is_inherited
+            && self.target().all(|one| self.holed.contains(&one))
     }
 
     /// Returns to the original replicas, unless the new ones are needed by now. Call [`Self::settle`] afterwards.
@@ -67,7 +76,13 @@ impl PartitionState {
         let needed = counted.count().min(usize::from(min_isr));
         let in_sync = self.isr.iter().filter(|one| original.contains(one));
         let mut complete = self.isr.iter().chain(&self.elr);
-        let is_safe = in_sync.count() >= needed || complete.all(|one| original.contains(one));
+        let intact = complete.clone().filter(|one| !self.holed.contains(one));
+        let (kept, dropped): (Vec<BrokerId>, Vec<BrokerId>) =
+            intact.partition(|one| original.contains(one));
+        // Without a leader, even an unfinished copy may be the best one that is left.
+        let is_safe = !self.isr.is_empty()
+            && (dropped.is_empty() || !kept.is_empty())
+            && (in_sync.count() >= needed || complete.all(|one| original.contains(one)));
         if is_safe {
             self.end_move(&original);
         }

@@ -84,7 +84,6 @@ impl Shard {
 
     /// Compares the new image with the one before it.
     pub(super) fn note_departures(&mut self, now: Now, old: &Image) {
-        debug_assert!(old.index() <= self.image.index(), "images come in order");
         for broker in old.brokers().filter(|one| !self.image.is_active(one.id)) {
             self.departures.listed.push(broker.id);
             self.deadlines
@@ -94,6 +93,13 @@ impl Shard {
         for broker in Vec::from_iter(awaited.filter(|broker| !self.is_suspect_active(*broker))) {
             self.cancel_wait(broker);
         }
+        debug_assert!(
+            self.departures
+                .awaited
+                .keys()
+                .all(|one| self.image.is_active(*one)),
+            "no request waits for a fenced broker"
+        );
     }
 
     pub(super) fn unlist(&mut self, broker: BrokerId) {

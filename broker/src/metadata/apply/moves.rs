@@ -40,15 +40,26 @@ impl Step {
         }
         state.aim(target, terms.throttle);
         debug_assert!(self.image.is_clustered(), "a lone broker moves nothing");
-        if target.len() < before.min(topic.factor_wanted()) && !topic.is_internal {
-            // Growth would add the replicas again.
-            let mut topic = TopicState::clone(&topic);
-            let factor = target.len().to_string();
-            topic.configs.insert(FACTOR_MARK.to_owned(), factor);
-            self.image.put_topic(topic);
-        }
         self.update(tp, state);
         Ok(())
+    }
+
+    /// Lowers the factor of a topic if this record ends a move to fewer replicas. Growth would add them again.
+    pub(super) fn keep_shrunk(&mut self, tp: TopicPartition, state: &PartitionState) -> Option<()> {
+        let (topic, before) = (self.image.topic(tp.topic)?, self.image.partition(tp)?);
+        let factor = state.replicas.len();
+        if factor < before.original().len().min(topic.factor_wanted()) && !topic.is_internal {
+            debug_assert!(
+                state.moving.is_none(),
+                "a moving partition keeps its replicas"
+            );
+            let mut topic = TopicState::clone(topic);
+            topic
+                .configs
+                .insert(FACTOR_MARK.to_owned(), factor.to_string());
+            self.image.put_topic(topic);
+        }
+        Some(())
     }
 
     fn cancel(
@@ -63,7 +74,7 @@ impl Step {
         }
         if !state.try_cancel(self.image.min_isr_of(topic)) {
             return Err(bad(
-                "too few of the original replicas are in sync to do without the new ones"
+                "too few of the original replicas are in sync and intact to do without the new ones"
                     .to_owned(),
             ));
         }

@@ -390,6 +390,7 @@ impl Step {
                 "only a replica that was in sync becomes eligible"
             );
         }
+        self.keep_shrunk(tp, &state);
         state.partition_epoch = state.partition_epoch.wrapping_add(1);
         self.image.put_partition(tp, state);
         self.changes.push(Change::Partition(tp));

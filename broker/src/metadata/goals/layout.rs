@@ -105,6 +105,13 @@ impl<'a> Layout<'a> {
             self.takers.iter().all(|(id, _)| *id != broker),
             "it takes nothing back"
         );
+        if let Some((tp, _)) = self
+            .image
+            .replicas_on(broker)
+            .find(|(_, state)| state.leader.is_none())
+        {
+            return Err(PlanError::Stranded(self.image.name_of(tp)));
+        }
         let mut topics = std::mem::take(&mut self.topics);
         let mut replicas = Tally::of(&topics, Load::Replicas);
         let mut leaders = Tally::of(&topics, Load::Leaders);
@@ -130,10 +137,6 @@ impl<'a> Layout<'a> {
 
     fn heir(&self, row: &Row, position: usize, tally: &Tally) -> Result<BrokerId, PlanError> {
         let name = || self.image.name_of(row.tp);
-        let state = self.image.partition(row.tp);
-        if state.is_none_or(|state| state.leader.is_none()) {
-            return Err(PlanError::Stranded(name()));
-        }
         let candidates = self.candidates(row, position, Load::Replicas).into_iter();
         let heir = candidates.min_by_key(|one| tally.load(*one));
         heir.ok_or_else(|| PlanError::TooFewBrokers(name(), row.replicas.len()))

@@ -125,6 +125,51 @@ fn the_only_intact_replica_does_not_leave() {
 }
 
 #[test]
+fn the_only_intact_replica_does_not_leave_while_it_is_away() {
+    let mut world = World::of_five(&[1, 2]);
+    assert!(world.ask(2, PartitionChange::Holed) && world.aim(&[2]));
+    world.fence(&[1]);
+    assert_eq!(world.shape(), "21: 2 2 1, 1");
+}
+
+#[test]
+fn a_replica_with_other_holes_stays_but_a_sole_one_with_the_same_holes_leaves() {
+    for (replicas, moves) in [(&[1, 2][..], 1), (&[1], 0)] {
+        let mut world = World::of_five(replicas);
+        assert!(world.aim(&[3]));
+        for broker in replicas.iter().chain(&[3]) {
+            assert!(world.ask(*broker, PartitionChange::Holed));
+        }
+        assert!(world.sync(&[replicas, &[3]].concat()));
+        assert_eq!(world.image.moves().len(), moves);
+    }
+}
+
+#[test]
+fn a_cancellation_does_not_drop_the_only_intact_replica() {
+    let mut world = World::of_five(&[1]);
+    assert!(world.aim(&[2, 3]) && world.sync(&[1, 2]));
+    assert!(world.ask(1, PartitionChange::Holed) && !world.cancel());
+    assert!(world.ask(1, PartitionChange::Repaired) && world.cancel());
+}
+
+#[test]
+fn an_unfinished_copy_stays_while_the_partition_has_no_leader() {
+    let mut world = World::of_five(&[1]);
+    assert!(world.aim(&[2]));
+    world.fence(&[1]);
+    assert!(!world.cancel() && world.aim(&[3]));
+    assert_eq!(world.state().replicas, brokers(&[3, 2, 1]));
+}
+
+#[test]
+fn a_cancelled_move_to_fewer_replicas_leaves_the_factor_alone() {
+    let mut world = World::of_five(&[1, 2]);
+    assert!(world.aim(&[4]) && world.cancel());
+    assert!(world.run(ReplicaCommand::Grow(vec![(tp(), b(3))])));
+}
+
+#[test]
 fn a_topic_does_not_grow_back_after_a_move_to_fewer_replicas() {
     let mut world = World::of_five(&[1, 2, 3]);
     assert!(world.aim(&[2, 3]));

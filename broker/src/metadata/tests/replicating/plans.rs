@@ -132,6 +132,31 @@ fn a_drain_spreads_replicas_and_leaders_and_its_cancellation_returns_them() {
 }
 
 #[test]
+fn a_cancelled_drain_spares_the_moves_that_empty_another_broker() {
+    let mut world = World::with("aaaaa", &[(1, &[1, 2, 3])]);
+    world.pursue(&Goal::Duty(b(3), Duty::Leaving));
+    assert!(world.run(ReplicaCommand::SetDuty(
+        b(3),
+        Duty::Leaving,
+        Targets::default()
+    )));
+    world.pursue(&Goal::Duty(b(2), Duty::Draining));
+    assert_eq!(
+        world.image.plan(&Goal::Duty(b(2), Duty::Serving)),
+        Ok(Vec::new())
+    );
+}
+
+#[test]
+fn a_decommission_is_refused_while_a_running_move_has_no_source() {
+    let mut world = World::of_five(&[1]);
+    assert!(world.aim(&[2]));
+    world.fence(&[1]);
+    let plan = world.image.plan(&Goal::Duty(b(1), Duty::Leaving));
+    assert_eq!(plan, Err(PlanError::Stranded("t/0".to_owned())));
+}
+
+#[test]
 fn a_drain_keeps_racks_apart() {
     let mut world = World::with("abcaa", &[(4, &[1, 2, 3]), (9, &[4])]);
     world.pursue(&Goal::Duty(b(1), Duty::Leaving));
