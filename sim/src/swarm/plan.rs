@@ -157,6 +157,8 @@ const MOTIFS: &[&str] = &[
     // The last replica in sync loses its tail (KIP-966).
     "+100 CutData Leader 600, +0 Kill Follower 900, +300 Kill Followers 900, +100 Lie Leader 100",
     "+200 Lie Any 100, +0 PowerCut All 200",
+    // It loses its memory, and the other eligible replica stays away for longer than an election waits.
+    "+300 StallLogs Leader 1500, +100 Stop Follower 1500, +200 Stop Followers 14000, +300 Kill Leader 100, +12000 Reset Any 0",
     // A leader with a cold cache reads from the wrong place.
     "+800 MisdirectRead Leader 0, +0 Stop Leader 50, Registered+300 Elect Actor 0",
     // The minimum changes while the ELR has members.
