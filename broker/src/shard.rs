@@ -20,6 +20,7 @@ mod follow;
 mod groups;
 mod guard;
 mod handover;
+mod inherited;
 mod lead;
 mod leaders;
 mod links;

@@ -62,6 +62,19 @@ def test_a_node_that_wakes_up_harms_nothing(tmp_path, role):
 
 
 @soak
+def test_a_producer_goes_on_whose_new_batches_overtake_those_at_a_stopped_leader(tmp_path, monkeypatch):
+    # The producer learns of the new leader long before it gives up its requests to the old one.
+    monkeypatch.setenv("TEST_JAVA_CONFIG", "metadata.max.age.ms=200\nrequest.timeout.ms=10000")
+    with judged(tmp_path) as scene:
+        leader, follower = scene.node("leader"), scene.node("follower")
+        follower.process.send_signal(signal.SIGSTOP)
+        time.sleep(0.5)  # The length of the fault. The leader replicates batches that it cannot acknowledge.
+        with scene.stopped(leader):
+            follower.process.send_signal(signal.SIGCONT)
+            time.sleep(12)  # The length of the fault.
+
+
+@soak
 @pytest.mark.parametrize("direction", ["both", "to", "from"])
 def test_clients_go_on_whichever_node_is_cut_off(tmp_path, direction):
     with judged(tmp_path) as scene:

@@ -3,7 +3,7 @@
 Each client is a process with an idempotent producer and a group member, on a topic and in a group of its own name.
 Arguments: bootstrap, topic, partitions, milliseconds between records, request timeout in milliseconds.
 Output: `acked PARTITION OFFSET NAME`, `failed ERROR`, `read PARTITION OFFSET NAME`, `committed PARTITION OFFSET`.
-A line on its standard input ends the writing, and it answers `flushed`.
+A line on its standard input ends the writing, and it answers `flushed`. The Java client adds the properties in TEST_JAVA_CONFIG.
 """
 
 import collections

@@ -189,7 +189,11 @@ impl Shard {
             self.note_refusal(now, &candidate.info);
             return Err(PartitionError::Busy.into());
         }
-        if let Some(placed) = find_again(&self.store, now, &candidate, header)? {
+        let verdict = self
+            .peers
+            .inherited
+            .admit(&self.store, now, log, &candidate.info);
+        if let Some(placed) = find_again(&self.store, verdict, &candidate, header)? {
             return Ok(placed);
         }
         let came = u64::from(candidate.info.bytes);
@@ -376,7 +380,7 @@ impl Shard {
 /// The position of a duplicate batch; `None` for a new one.
 fn find_again(
     store: &Store,
-    now: Now,
+    verdict: Admit,
     candidate: &Candidate,
     header: HeaderFound,
 ) -> Result<Option<Placed>, AppendError> {
@@ -389,7 +393,7 @@ fn find_again(
         !info.is_log_append_time,
         "a producer's timestamp type was cleared"
     );
-    match store.admit(now, *log, info) {
+    match verdict {
         Admit::Fresh => {}
         Admit::Duplicate {
             first,

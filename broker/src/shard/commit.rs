@@ -84,7 +84,9 @@ impl Shard {
     fn gap_behind_refusal(&self, now: Now, log: LogId, info: &BatchInfo) -> Option<AppendError> {
         let producer = info.producer?;
         let refusal = self.peers.refusals.get(&(producer.id, producer.epoch))?;
-        if let Admit::OutOfOrder { expected, got } = self.store.admit(now, log, info) {
+        if let Admit::OutOfOrder { expected, got } =
+            self.peers.inherited.admit(&self.store, now, log, info)
+        {
             return Some(AppendError::OutOfOrder { expected, got });
         }
         // An unknown producer may begin at any sequence, unless its first batch was refused.  spec: KAFKA-14312

@@ -14,6 +14,7 @@ use model::time::{Instant, Now};
 use storage::LogId;
 
 use super::follow::Standby;
+use super::inherited::Inherited;
 use super::reports::Reports;
 use super::{Due, Output, Phase, Shard};
 use crate::deadlines::TimerId;
@@ -96,6 +97,7 @@ pub(super) struct Peers {
     pub(super) reports: Reports,
     /// Producers with a recently refused batch for some partition.
     pub(super) refusals: BTreeMap<(ProducerId, ProducerEpoch), Refusal>,
+    pub(super) inherited: Inherited,
     lost_asks: Vec<u64>,
     /// The timer that asks for another round, and its time.
     next_round: Option<(TimerId, Instant)>,
@@ -414,6 +416,7 @@ impl Shard {
         self.peers
             .refusals
             .retain(|_, refusal| now.instant < refusal.until);
+        self.peers.inherited.forget_old(now);
         self.tick_reports();
     }
 

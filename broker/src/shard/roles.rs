@@ -204,6 +204,9 @@ impl Shard {
             bounds.log_end
         };
         self.store.commit(log, watermark.high());
+        if self.peers.is_active {
+            self.peers.inherited.take_over(now, &self.store, log);
+        }
         if !policies.is_mirrored {
             self.store.start_epoch(now, log, record.leader_epoch);
         }

@@ -113,7 +113,12 @@ impl Shard {
             epoch: producer.epoch,
         };
         // Duplicates and stale batches are answered at once.
-        let is_repeated = || matches!(self.store.admit(now, log, info), Admit::Duplicate { .. });
+        let is_repeated = || {
+            matches!(
+                self.peers.inherited.admit(&self.store, now, log, info),
+                Admit::Duplicate { .. }
+            )
+        };
         if self.is_in(log, identity) || is_repeated() {
             return Entrance::Open;
         }

@@ -295,6 +295,47 @@ fn batch_behind_a_refused_one_gets_an_error_that_keeps_the_producer_epoch() {
 }
 
 #[test]
+fn retry_that_newer_batches_overtook_at_the_new_leader_is_a_duplicate() {
+    let mut trio = Trio::new();
+    assert_eq!(trio.write_sequence(0, 0), Some(Ok(0)));
+    trio.lose(0);
+    for sequence in 1..8 {
+        assert!(matches!(trio.write_sequence(1, sequence), Some(Ok(_))));
+    }
+    assert_eq!(trio.write_sequence(1, 0), Some(Ok(0)));
+    assert_eq!(trio.latest(1), Ok(8));
+    trio.pass(301_000);
+    assert!(matches!(
+        trio.write_sequence(1, 0),
+        Some(Err(AppendError::OutOfOrder { .. }))
+    ));
+}
+
+#[test]
+fn inherited_batch_that_a_later_leader_replaced_is_no_duplicate() {
+    let mut trio = Trio::new();
+    assert_eq!(trio.write_sequence(0, 0), Some(Ok(0)));
+    trio.nodes[2].is_cut = true;
+    for sequence in 1..4 {
+        assert_eq!(trio.write_sequence(0, sequence), None);
+    }
+    trio.lose(0);
+    trio.nodes[1].is_cut = true;
+    trio.elect(2, ElectionKind::Preferred);
+    trio.nodes[2].is_cut = false;
+    trio.regain(1);
+    assert_eq!(trio.write(2, Acks::All, 3), Some(Ok(1)));
+    assert_eq!(trio.write_sequence(2, 1), Some(Ok(4)));
+    trio.elect(1, ElectionKind::Preferred);
+    trio.pass(31_000);
+    let gap = AppendError::OutOfOrder {
+        expected: 2,
+        got: 3,
+    };
+    assert_eq!(trio.write_sequence(1, 3), Some(Err(gap)));
+}
+
+#[test]
 fn slow_follower_leaves_the_isr_and_returns_after_a_rest() {
     let mut trio = Trio::new();
     trio.nodes[2].disk.hold = Hold::Writes;

@@ -90,6 +90,27 @@ impl ProducerState {
         assert!(self.batch_count <= PRODUCER_BATCHES_MAX);
     }
 
+    /// [`Admit::Duplicate`] if this batch of the producer is one of its last.
+    #[must_use]
+    pub fn original_of(&self, info: &BatchInfo) -> Option<Admit> {
+        let producer = info.producer.filter(|one| one.epoch == self.epoch)?;
+        let first = producer.base_sequence?;
+        self.find(first, first.wrapping_add(info.last_offset_delta))
+    }
+
+    #[inline]
+    fn find(&self, first: BatchSequence, last: BatchSequence) -> Option<Admit> {
+        let is_same = |batch: &&StoredBatch| {
+            batch.first_sequence == first.get() && batch.last_sequence == last.get()
+        };
+        let original = self.batches().iter().find(is_same)?;
+        Some(Admit::Duplicate {
+            first: original.first_offset,
+            last: original.last_offset,
+            log_append_time: original.log_append_time,
+        })
+    }
+
     fn verdict(&self, epoch: ProducerEpoch, first: BatchSequence, last: BatchSequence) -> Admit {
         if epoch < self.epoch {
             return Admit::Fenced;
@@ -97,15 +118,8 @@ impl ProducerState {
         if epoch > self.epoch {
             return follows(BatchSequence::new(0), first);
         }
-        let is_same = |batch: &&StoredBatch| {
-            batch.first_sequence == first.get() && batch.last_sequence == last.get()
-        };
-        if let Some(original) = self.batches().iter().find(is_same) {
-            return Admit::Duplicate {
-                first: original.first_offset,
-                last: original.last_offset,
-                log_append_time: original.log_append_time,
-            };
+        if let Some(duplicate) = self.find(first, last) {
+            return duplicate;
         }
         match self.batches().last() {
             Some(newest) => follows(

@@ -1,6 +1,7 @@
 package clients;
 
 import java.io.IOException;
+import java.io.StringReader;
 import java.time.Duration;
 import java.util.List;
 import java.util.Properties;
@@ -25,6 +26,7 @@ public final class HistoryClient {
         config.put("enable.auto.commit", "false");
         config.put("auto.offset.reset", "earliest");
         config.put("session.timeout.ms", "10000");
+        config.load(new StringReader(System.getenv().getOrDefault("TEST_JAVA_CONFIG", "")));
         new Thread(() -> read(config, args[1])).start();
         write(config, args[1], Integer.parseInt(args[2]), Long.parseLong(args[3]));
     }
