@@ -2,16 +2,18 @@
 //!
 //! Owns: which partitions grow next.
 //! Never: moves or removes a replica.
-//! Invariants: internal topics come first; the number of copies under way is bounded.
+//! Invariants: internal topics come first; the number of copies under way to each broker is bounded.
 //! Source: docs/design/controller.md#growth.
+
+use std::collections::BTreeMap;
 
 use model::ids::{BrokerId, TopicPartition};
 
 use crate::metadata::placement::next_replica;
-use crate::metadata::{Image, PartitionState};
+use crate::metadata::{Image, PartitionState, REQUESTS_MAX};
 
-/// Replicas that are being added at a time. The offsets topic gets both of its new replicas within this bound.
-pub(super) const ADDING_MAX: usize = 128;
+/// Replicas that are being added to one broker at a time. A broker that cannot copy thus holds up no other.
+pub(super) const ADDING_MAX: usize = 64;
 
 /// The replicas to add now.
 pub(super) fn plan(image: &Image) -> Vec<(TopicPartition, BrokerId)> {
@@ -19,12 +21,17 @@ pub(super) fn plan(image: &Image) -> Vec<(TopicPartition, BrokerId)> {
     let copied = image
         .partitions()
         .filter(|(_, state)| has_source(state) && state.moving.is_none());
-    let adding = copied
-        .flat_map(|(_, state)| &state.adding)
-        .filter(|broker| image.is_active(**broker))
-        .count();
+    let mut adding = BTreeMap::<BrokerId, usize>::new();
+    for broker in copied.flat_map(|(_, state)| &state.adding) {
+        *adding.entry(*broker).or_default() += 1;
+    }
+    let mut take_place = |broker: BrokerId| {
+        let count = adding.entry(broker).or_default();
+        *count += 1;
+        *count <= ADDING_MAX
+    };
     let brokers = image.serving().count();
-    let of_kind = |is_internal: bool| -> Vec<_> {
+    let mut of_kind = |is_internal: bool| -> Vec<_> {
         let topics = image
             .topics()
             .filter(|topic| topic.is_internal == is_internal);
@@ -36,17 +43,10 @@ pub(super) fn plan(image: &Image) -> Vec<(TopicPartition, BrokerId)> {
                 .filter(|(_, state)| state.moving.is_none())
         });
         let added = short.filter_map(|(tp, state)| Some((tp, next_replica(image, tp, state)?)));
-        added.take(ADDING_MAX.saturating_sub(adding)).collect()
+        let added = added.filter(|(_, broker)| take_place(*broker));
+        added.take(REQUESTS_MAX).collect()
     };
     let internal = of_kind(true);
-    debug_assert!(
-        internal.len() <= crate::metadata::REQUESTS_MAX,
-        "the replicas fit one command"
-    );
-    debug_assert!(
-        internal.is_empty() || adding + internal.len() <= ADDING_MAX,
-        "the copies under way are bounded"
-    );
     if internal.is_empty() {
         of_kind(false)
     } else {

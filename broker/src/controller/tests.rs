@@ -438,7 +438,12 @@ fn internal_topics_grow_first_and_the_copies_are_bounded() {
             .map(|one| one.adding.len())
             .sum::<usize>()
     };
-    assert_eq!([2, 3, 4].map(adding), [ADDING_MAX - 100, 100, 0]);
+    assert_eq!([2, 3, 4].map(adding), [2 * ADDING_MAX - 100, 100, 0]);
+    let copies_to = |broker| {
+        let all = rig.image.partitions();
+        all.filter(|(_, one)| one.adding.contains(&b(broker))).count()
+    };
+    assert_eq!([2, 3].map(copies_to), [ADDING_MAX; 2]);
 }
 
 #[test]
