@@ -135,6 +135,13 @@ impl Elections {
         }
     }
 
+    /// An absent candidate had no chance to answer while the controller stood still.
+    pub(super) fn excuse_pause(&mut self, pause: Duration) {
+        for ballot in self.ballots.values_mut() {
+            ballot.opened = ballot.opened.after(pause);
+        }
+    }
+
     /// Counts the ballots that have waited long enough, and asks for the missing summaries.
     pub(super) fn beat(&mut self, context: &mut Context) {
         self.count(context, self.ballots.keys().copied().collect());

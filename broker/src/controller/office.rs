@@ -90,6 +90,7 @@ impl Controller {
                 contact.expires = contact.expires.after(pause);
                 contact.heard = contact.heard.after(pause);
             }
+            self.elections.excuse_pause(pause);
         }
     }
 

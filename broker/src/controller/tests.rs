@@ -314,6 +314,16 @@ fn an_election_waits_ten_seconds_for_an_absent_candidate() {
 }
 
 #[test]
+fn a_pause_of_the_controller_does_not_shorten_the_wait_for_an_absent_candidate() {
+    let mut rig = crash_all(Rig::new(), &[(1, log(0, 5)), (3, log(0, 5))]);
+    rig.now = rig.now.after(Duration::from_secs(3_600));
+    rig.wait(8_000);
+    assert_eq!(rig.roles(), "- - 23");
+    rig.wait(600);
+    assert_eq!(rig.roles(), "3 3 2");
+}
+
+#[test]
 fn a_lone_candidate_is_checked_against_the_replicas_outside_the_elr() {
     for (other, expected) in [
         (log(0, 9), "1 1 23"),
@@ -441,7 +451,8 @@ fn internal_topics_grow_first_and_the_copies_are_bounded() {
     assert_eq!([2, 3, 4].map(adding), [2 * ADDING_MAX - 100, 100, 0]);
     let copies_to = |broker| {
         let all = rig.image.partitions();
-        all.filter(|(_, one)| one.adding.contains(&b(broker))).count()
+        all.filter(|(_, one)| one.adding.contains(&b(broker)))
+            .count()
     };
     assert_eq!([2, 3].map(copies_to), [ADDING_MAX; 2]);
 }

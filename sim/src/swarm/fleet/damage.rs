@@ -29,7 +29,10 @@ impl Fleet {
             && self.is_complete()
             && self.damaged_nodes().all(|damaged| damaged == node)
             && self.truth.partitions.values().all(|partition| {
+                // An unclean election may be under way. It leaves one copy.
+                let is_electing = partition.is_loss_accepted && partition.record.leader.is_none();
                 partition.record.min_isr >= 2
+                    && !is_electing
                     && (partition.is_volatile() || partition.members().any(|member| member != node))
             })
     }
