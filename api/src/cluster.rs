@@ -115,6 +115,10 @@ pub struct QuorumMember {
     pub broker: BrokerId,
     /// Index after the last entry that it is known to have.
     pub log_end: u64,
+    /// Milliseconds since the leader last heard from it; `None` if this leader never has.
+    pub heard_ms_ago: Option<u64>,
+    /// Milliseconds since it was last known to have every committed entry.
+    pub caught_up_ms_ago: Option<u64>,
 }
 
 impl ClusterCommand {

@@ -41,6 +41,9 @@ pub struct Ping {
     pub leader: Option<(BrokerId, String)>,
     /// From the leader: the Raft id and the last index of each replica.
     pub progress: Vec<(u64, u64)>,
+    /// For each of those, the milliseconds since the leader heard from it and since it was caught up; `u64::MAX` for never.
+    /// A ping may end before this list.
+    pub ages: Vec<(u64, u64)>,
 }
 
 /// Why a process must stop.
@@ -233,6 +236,9 @@ impl Ping {
         for (node, last_index) in &self.progress {
             out.u64(*node).u64(*last_index);
         }
+        for (heard, caught_up) in &self.ages {
+            out.u64(*heard).u64(*caught_up);
+        }
         out
     }
 
@@ -251,6 +257,11 @@ impl Ping {
         }
         for _ in 0..from.count(16, LEARNERS_MAX + 2 * VOTERS_MAX)? {
             ping.progress.push((from.u64()?, from.u64()?));
+        }
+        if from.remaining() > 0 {
+            for _ in &ping.progress {
+                ping.ages.push((from.u64()?, from.u64()?));
+            }
         }
         Ok(ping)
     }

@@ -9,10 +9,10 @@ mod agent;
 mod apply;
 mod boot;
 mod cores;
+mod progress;
 mod proposals;
 mod quorum;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::controller::{Event, Process};
@@ -59,8 +59,7 @@ pub struct Node {
     /// When a leader that loses its vote may try to hand over.
     transfer_at: Instant,
     election: Option<FastElection>,
-    /// The last index of each replica, according to the leader.
-    progress: BTreeMap<u64, u64>,
+    progress: progress::Progress,
     proposals: proposals::Proposals,
     cores: cores::Cores,
     boot: boot::Boot,
@@ -116,7 +115,7 @@ impl Node {
             ping_at: now,
             transfer_at: now,
             election: None,
-            progress: BTreeMap::new(),
+            progress: progress::Progress::default(),
             proposals: proposals::Proposals::default(),
             cores: cores::Cores::default(),
             hosted: agent::Hosted::default(),
@@ -300,7 +299,7 @@ impl Node {
         match frame {
             Frame::Raft(bytes) => self.take_raft(from, &bytes),
             Frame::Ping(ping) if self.host.leader().map(broker_of) == Some(from) => {
-                self.progress = ping.progress.into_iter().collect();
+                self.progress.learn(self.now, &ping);
             }
             Frame::Expel(verdict) => self.leave(verdict),
             Frame::Propose(ticket, data) => self.take_forwarded(from, ticket, data),

@@ -304,6 +304,8 @@ fn the_quorum_is_one_voter_that_has_everything(driver: Driver) {
     let own = QuorumMember {
         broker: BrokerId::new(1),
         log_end: after.committed,
+        heard_ms_ago: Some(0),
+        caught_up_ms_ago: Some(0),
     };
     assert_eq!((after.leader, after.term), (Some(own.broker), before.term));
     assert_eq!((after.voters, after.observers), (vec![own], Vec::new()));

@@ -95,6 +95,8 @@ fn quorum() -> (QuorumView, Vec<BrokerEndpoint>) {
     let member = |id, log_end| QuorumMember {
         broker: BrokerId::new(id),
         log_end,
+        heard_ms_ago: Some(log_end),
+        caught_up_ms_ago: None,
     };
     let view = QuorumView {
         leader: Some(BrokerId::new(1)),

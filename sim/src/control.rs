@@ -82,6 +82,8 @@ impl SimControl {
             voters: vec![QuorumMember {
                 broker: own,
                 log_end,
+                heard_ms_ago: Some(0),
+                caught_up_ms_ago: Some(0),
             }],
             observers: Vec::new(),
         }

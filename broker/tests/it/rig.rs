@@ -396,6 +396,8 @@ pub(crate) fn quorum_view() -> QuorumView {
     let member = QuorumMember {
         broker: BrokerId::new(1),
         log_end: 9,
+        heard_ms_ago: Some(0),
+        caught_up_ms_ago: Some(0),
     };
     QuorumView {
         leader: Some(member.broker),

@@ -5,18 +5,19 @@
 //! Invariants: a leader whose disk is blocked steps down unless it is the only voter.
 //! Source: docs/design/metadata.md#membership, docs/design/metadata.md#elections.
 
-use api::cluster::{QuorumMember, QuorumView};
+use api::cluster::QuorumView;
 use api::moves::Duty;
 use broker::controller::Event;
+use broker::metadata::Standing;
 use broker::metadata::membership::broker_of;
 use model::ids::BrokerId;
 use model::time::Instant;
-use raft_host::{Member, Outgoing, StepError};
+use raft_host::{Outgoing, StepError};
 
 use super::Node;
 use crate::election::FastElection;
 use crate::frame::{Ping, Verdict};
-use crate::limits::{PING_INTERVAL, PROMOTION_LAG_MAX, TRANSFER_PAUSE, TRANSFER_WAIT_MAX};
+use crate::limits::{LINGER, PING_INTERVAL, PROMOTION_LAG_MAX, TRANSFER_PAUSE, TRANSFER_WAIT_MAX};
 use crate::ports::{Level, Output};
 use crate::voters;
 
@@ -28,6 +29,8 @@ pub(super) enum Stop {
     Partitions,
     /// The leadership of the quorum moves, until this time at most.
     Quorum(Instant),
+    /// The broker tells its clients the new leaders, until this time.
+    Clients(Instant),
     Done,
 }
 
@@ -47,25 +50,17 @@ impl Node {
         let admitted = |node| self.image.membership().member(broker_of(node));
         members.retain(|member| admitted(member.node).is_none_or(|now| now.raft_id == member.node));
         members.sort_by_key(|member| broker_of(member.node));
-        for Member {
-            node,
-            last_index,
-            is_voter,
-        } in members
-        {
-            let told = self
-                .progress
-                .get(&node)
-                .filter(|_| !self.host.is_leader() && node != self.host.id());
-            let list = if is_voter {
+        let leader = self
+            .host
+            .leader()
+            .map(|node| (node, self.host.last_index()));
+        for member in members {
+            let list = if member.is_voter {
                 &mut view.voters
             } else {
                 &mut view.observers
             };
-            list.push(QuorumMember {
-                broker: broker_of(node),
-                log_end: told.unwrap_or(&last_index).saturating_add(1),
-            });
+            list.push(self.progress.describe(self.now, &member, leader));
         }
         view
     }
@@ -77,6 +72,13 @@ impl Node {
 
     pub(super) fn take_raft(&mut self, from: BrokerId, bytes: &[u8]) {
         match self.host.step(bytes) {
+            Ok(()) if self.host.is_leader() => {
+                let members = self.host.members();
+                let sender = members
+                    .iter()
+                    .filter(|one| broker_of(one.node) == from && self.links.is_up(one.node));
+                sender.for_each(|one| self.progress.hear(self.now, one, self.host.committed()));
+            }
             // Messages from and to replicas that have just left are normal.
             Ok(()) | Err(StepError::Stranger { .. } | StepError::Refused(_)) => {}
             Err(error @ (StepError::Decode(_) | StepError::Contradiction(_))) => {
@@ -104,16 +106,26 @@ impl Node {
         }
         self.ping_at = self.now.after(PING_INTERVAL);
         let leader = self.host.leader().map(broker_of);
-        let members = self
-            .host
-            .members()
-            .into_iter()
-            .filter(|_| self.host.is_leader());
+        let mut members = self.host.members();
+        if let Some(own) = members
+            .iter()
+            .find(|one| one.node == self.host.id() && self.host.is_leader())
+        {
+            self.progress.hear(self.now, own, 0);
+            self.progress.keep_only(&members);
+        } else {
+            members.clear();
+        }
         let ping = Ping {
             sequence: self.host.durable_sequence(),
             leader: leader.and_then(|leader| Some((leader, self.links.address(leader)?))),
             progress: members
-                .map(|member| (member.node, member.last_index))
+                .iter()
+                .map(|member| (member.node, self.progress.last_index(member)))
+                .collect(),
+            ages: members
+                .iter()
+                .map(|member| self.progress.ages(self.now, member.node))
                 .collect(),
             ..Ping::default()
         };
@@ -139,6 +151,10 @@ impl Node {
         }
         if let Stop::Quorum(deadline) = self.stop {
             self.hand_over(deadline);
+        }
+        if matches!(self.stop, Stop::Clients(until) if until <= self.now) {
+            self.stop = Stop::Done;
+            self.out.push_back(Output::Stopped);
         }
         if self.log_lane.is_idle() && self.is_leader() && self.image.membership().is_founded() {
             self.reconfigure();
@@ -232,8 +248,13 @@ impl Node {
             }
             Some(_) => {}
             None => {
-                self.stop = Stop::Done;
-                self.out.push_back(Output::Stopped);
+                let own = self.image.broker(self.config.broker.broker);
+                let has_successors = own.is_some_and(|own| own.standing == Standing::Stopped);
+                self.stop = Stop::Clients(if has_successors {
+                    self.now.after(LINGER)
+                } else {
+                    self.now
+                });
             }
         }
     }

@@ -28,7 +28,7 @@ fn the_voters_go_from_one_to_three_to_five_before_the_joiner_is_ready() {
     }
     world.change(5).unwrap();
     world.pass(1_000);
-    assert_eq!(world.node(5).quorum(), world.node(0).quorum());
+    assert_eq!(timeless(&world, 5), timeless(&world, 0));
     assert_eq!(world.node(5).quorum().observers.len(), 1);
 }
 
@@ -137,7 +137,7 @@ fn a_directory_that_was_rolled_back_is_refused_at_every_start() {
 fn a_copy_of_a_running_broker_exits_and_disturbs_nobody() {
     let mut world = World::of(1, 3);
     world.pass(1_000);
-    let before = world.node(0).quorum();
+    let before = timeless(&world, 0);
     let Machine {
         broker,
         ref disk,
@@ -154,7 +154,7 @@ fn a_copy_of_a_running_broker_exits_and_disturbs_nobody() {
     world.start(3);
     world.expect_exit(3, "alive elsewhere");
     world.pass(1_000);
-    assert_eq!(world.node(0).quorum(), before);
+    assert_eq!(timeless(&world, 0), before);
 }
 
 #[test]
@@ -169,4 +169,39 @@ fn a_node_finds_a_leader_that_joined_while_it_was_away() {
     world.listen(3);
     world.start(3);
     world.within(2_000, |world| world.machines[3].is_serving);
+}
+
+#[test]
+fn every_node_tells_how_far_each_replica_is_and_since_when() {
+    let mut world = World::of(1, 4);
+    world.pass(1_000);
+    let before = world.node(0).quorum().committed;
+    world.kill(1);
+    world.change(0).unwrap();
+    world.pass(5_000);
+    for at in [0, 2, 3] {
+        let view = world.node(at).quorum();
+        assert!(view.committed > before && view.observers.len() == 1);
+        for one in view.voters.iter().chain(&view.observers) {
+            let (end, ages) = match one.broker.get() == world.machines[1].broker {
+                true => (before, 4_900..6_000),
+                false => (view.committed, 0..500),
+            };
+            assert_eq!(one.log_end, end, "{at}: {one:?}");
+            let told = [one.heard_ms_ago, one.caught_up_ms_ago];
+            assert!(
+                told.iter().all(|age| ages.contains(&age.unwrap())),
+                "{at}: {one:?}"
+            );
+        }
+    }
+}
+
+/// A node's view of the quorum without its ages.
+fn timeless(world: &World, at: usize) -> api::cluster::QuorumView {
+    let mut view = world.node(at).quorum();
+    for one in view.voters.iter_mut().chain(&mut view.observers) {
+        (one.heard_ms_ago, one.caught_up_ms_ago) = (None, None);
+    }
+    view
 }

@@ -87,16 +87,15 @@ fn respond(
         let message = "the voters elect a leader: ask again".to_owned();
         return refuse(call, Code::LeaderNotAvailable, message);
     };
-    // The leader is always caught up. The last contact with other voters is unknown.
     let now = call.now.wall.as_millis();
+    let time = |ms_ago: Option<u64>| ms_ago.map_or(-1, |ms| now.saturating_sub_unsigned(ms).max(0));
     let replicas = |members: &[QuorumMember]| {
         let members = members.iter().map(|member| {
-            let seen = if member.broker == leader { now } else { -1 };
             build!(ReplicaState {
                 replica_id: values::wire_broker(member.broker),
                 log_end_offset: wire_index(member.log_end),
-                last_fetch_timestamp: seen,
-                last_caught_up_timestamp: seen,
+                last_fetch_timestamp: time(member.heard_ms_ago),
+                last_caught_up_timestamp: time(member.caught_up_ms_ago),
             })
         });
         members.collect()

@@ -39,6 +39,8 @@ fn answer(command: Command, leader: Option<u32>) -> Reply {
     let member = |id, log_end| QuorumMember {
         broker: BrokerId::new(id),
         log_end,
+        heard_ms_ago: (id < 3).then_some(42 - log_end),
+        caught_up_ms_ago: (id < 3).then_some(10 * (42 - log_end)),
     };
     let view = QuorumView {
         leader: leader.map(BrokerId::new),
@@ -79,9 +81,18 @@ fn the_quorum_is_described_at_every_version() {
             let times = (member.last_fetch_timestamp, member.last_caught_up_timestamp);
             (member.replica_id, member.log_end_offset, times)
         };
-        let now = if version == 0 { -1 } else { 1_700_000_000_000 };
+        let ago = |ms: i64| {
+            if version == 0 {
+                -1
+            } else {
+                1_700_000_000_000 - ms
+            }
+        };
         let voters: Vec<_> = partition.current_voters.iter().map(seen).collect();
-        assert_eq!(voters, [(1, 42, (now, now)), (2, 40, (-1, -1))]);
+        assert_eq!(
+            voters,
+            [(1, 42, (ago(0), ago(0))), (2, 40, (ago(2), ago(20)))]
+        );
         let observers: Vec<_> = partition.observers.iter().map(seen).collect();
         assert_eq!(observers, [(3, 7, (-1, -1))]);
         let nodes = response.nodes.iter().map(|node| {
