@@ -6,6 +6,7 @@
 //! Source: docs/design/style.md#rules (rule 15), docs/design/kafka.md#requests.
 
 use model::batch::BatchError;
+use model::ids::BrokerId;
 use model::offset::{LeaderEpoch, Offset};
 
 use crate::access::Denied;
@@ -200,6 +201,9 @@ pub enum ReadError {
         /// First unreadable offset.
         offset: Offset,
     },
+    /// The consumer should fetch from this broker. Only a fetch with a rack gets this answer.  spec: KIP-392
+    #[error("broker {0} serves this consumer")]
+    Referred(BrokerId),
 }
 
 /// Why records were not deleted.
@@ -245,7 +249,7 @@ pub enum MetadataError {
     InvalidAssignment(String),
     /// The cluster has no broker with this id.
     #[error("there is no broker {0}")]
-    UnknownBroker(model::ids::BrokerId),
+    UnknownBroker(BrokerId),
     /// There is no move to cancel.
     #[error("the partition is not moving")]
     NotMoving,

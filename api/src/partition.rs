@@ -7,6 +7,7 @@
 
 use bytes::{Bytes, BytesMut};
 use std::collections::BTreeSet;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use model::batch::{BatchInfo, Outcome};
@@ -206,6 +207,23 @@ pub struct Fetch {
     pub at_least_one: bool,
     /// Park until there is at least one byte, an error, or this instant. `None`: answer at once.
     pub wait_until: Option<Instant>,
+    /// The consumer's rack. With one, a follower may serve the fetch.  spec: KIP-392
+    pub rack: Option<Rack>,
+}
+
+/// The hash of a rack's name, which a fetch carries without an allocation. A collision only costs traffic between racks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rack(NonZeroU32);
+
+impl Rack {
+    /// The rack of this name. Clients without a rack send an empty name.
+    #[must_use]
+    pub fn named(name: &[u8]) -> Option<Self> {
+        // FNV-1a.
+        let mix = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
+        let hash = (!name.is_empty()).then(|| name.iter().fold(0x811c_9dc5, mix))?;
+        Some(Self(NonZeroU32::new(hash).unwrap_or(NonZeroU32::MIN)))
+    }
 }
 
 /// Which offset is looked up.

@@ -186,6 +186,7 @@ pub(crate) async fn read(ask: Ask) -> Result<Answer, Problem> {
         isolation: Isolation::ReadUncommitted,
         bytes_max: wanted.min(FETCH_BYTES),
         at_least_one: true,
+        rack: None,
         wait_until: None,
     };
     if backup.audited.borrow_mut().insert(topic) {

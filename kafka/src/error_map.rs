@@ -259,6 +259,8 @@ pub(crate) fn read(error: &ReadError) -> Code {
         ReadError::OutOfRange { .. } => Code::OffsetOutOfRange,
         ReadError::OffsetNotAvailable => Code::OffsetNotAvailable,
         ReadError::Damaged { .. } => Code::KafkaStorageError,
+        // The response names the broker in a field of its own.
+        ReadError::Referred(_) => Code::None,
     }
 }
 

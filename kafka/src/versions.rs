@@ -352,11 +352,9 @@ const PAGE_TAIL: &str = "
 ## Not available
 
 - Two-phase commit of transactions (KIP-939).
-- Moving replicas between brokers (KIP-455).
 - Share groups (KIP-932).
 - SASL mechanism GSSAPI.
 - Message formats v0 and v1 (removed in Kafka 4.0 as well).
-- Fetch from a follower (KIP-392): `preferred_read_replica` is always -1.
 
 ## Client settings that matter
 

@@ -92,7 +92,7 @@ impl From<&ReadError> for &'static Kind {
         match error {
             ReadError::Partition(error) => error.into(),
             ReadError::OutOfRange { .. } => OUT_OF_RANGE,
-            ReadError::OffsetNotAvailable => NOT_LEADER,
+            ReadError::OffsetNotAvailable | ReadError::Referred(_) => NOT_LEADER,
             ReadError::Damaged { .. } => DAMAGED,
         }
     }

@@ -333,6 +333,7 @@ impl Hot for Fetching {
                 isolation: Isolation::ReadUncommitted,
                 bytes_max: 1 << 20,
                 at_least_one: true,
+                rack: None,
                 wait_until: None,
             })))?;
         match reply {

@@ -48,12 +48,12 @@ macro_rules! fields {
     };
 }
 
-/// A struct is its listed fields in order. Fields after the semicolon do not travel.
+/// A struct is its listed fields in order. Fields after a semicolon do not travel.
 macro_rules! structs {
-    ($($type:ident { $($field:ident),+ $(; $rest:ident: $default:expr)? })+) => {
+    ($($type:ident { $($field:ident),+ $(; $rest:ident: $default:expr)* })+) => {
         $(fields! {
             [] $type: |value, out| { $(value.$field.put(out);)+ },
-                |from| Ok(Self { $($field: Field::read(from)?,)+ $($rest: $default)? });
+                |from| Ok(Self { $($field: Field::read(from)?,)+ $($rest: $default,)* });
         })+
     };
 }

@@ -111,7 +111,7 @@ structs! {
     TopicPartition { topic, partition }
     EndTransaction { topic, partition, producer, outcome, coordinator_epoch }
     Fetch {
-        topic, partition, offset, leader_epoch, last_fetched_epoch, isolation, bytes_max, at_least_one; wait_until: None
+        topic, partition, offset, leader_epoch, last_fetched_epoch, isolation, bytes_max, at_least_one; wait_until: None; rack: None
     }
     ListOffset { topic, partition, leader_epoch, isolation, query }
     DeleteRecords { topic, partition, before }
@@ -199,7 +199,8 @@ enums! {
         Self::Batch(error) => Self::InvalidRecord(error.to_string())
     }
     ReadError {
-        0 Partition(one), 1 OutOfRange { offset, log_start, log_end }, 2 OffsetNotAvailable, 3 Damaged { offset }
+        0 Partition(one), 1 OutOfRange { offset, log_start, log_end }, 2 OffsetNotAvailable, 3 Damaged { offset };
+        Self::Referred(_) => NO_LAYOUT
     }
     DeleteRecordsError { 0 Read(one), 1 Policy, 2 InternalTopic }
     GroupError {

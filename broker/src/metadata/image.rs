@@ -382,6 +382,8 @@ impl Image {
             self.moving.remove_mut(&tp);
         }
         if let Some(topic) = self.by_id.get_mut(&tp.topic) {
+            // With a second reference, each record of one entry would copy the topic and a path of its vector again.
+            self.by_name.remove_mut(&topic.name);
             Arc::make_mut(topic)
                 .partitions
                 .set_mut(tp.partition.get() as usize, state);

@@ -10,9 +10,9 @@ use api::partition::{Fetch, Fetched, Isolation, Records};
 use model::batch::BatchInfo;
 use model::ids::ProducerId;
 use model::limits;
-use model::offset::Offset;
+use model::offset::{LeaderEpoch, Offset};
 use model::time::Now;
-use storage::{ReadBudget, ReadOutcome, Store};
+use storage::{LogId, ReadBudget, ReadOutcome, Store};
 
 use super::{FetchNeed, Partition, Visible};
 
@@ -30,11 +30,37 @@ pub(super) const LOG_GONE: PartitionError = PartitionError::NotLeader;
 
 /// Tries a fetch once.
 pub fn try_fetch(partition: &Partition, store: &mut Store, now: Now, fetch: &Fetch) -> FetchStep {
-    let bounds = match check(partition, store, fetch) {
-        Ok(Readable::Upto(bounds)) => bounds,
-        Ok(Readable::Nothing(fetched)) => return FetchStep::Done(Ok(fetched)),
+    if let Err(error) = partition.check_epoch(fetch.leader_epoch) {
+        return FetchStep::Done(Err(error.into()));
+    }
+    match partition.visible(store) {
+        Some(bounds) => try_read((partition.log, bounds), store, now, fetch),
+        None => FetchStep::Done(Err(LOG_GONE.into())),
+    }
+}
+
+/// Whether a fetch continues this log, so that it would get records or wait for them.
+pub(crate) fn is_in_log((log, bounds): (LogId, &Visible), store: &Store, fetch: &Fetch) -> bool {
+    matches!(check((log, bounds), store, fetch), Ok(None))
+}
+
+/// Tries a fetch once on a replica in any role. The caller has compared the leader epoch.
+pub(crate) fn try_read(
+    (log, bounds): (LogId, Visible),
+    store: &mut Store,
+    now: Now,
+    fetch: &Fetch,
+) -> FetchStep {
+    match check((log, &bounds), store, fetch) {
+        Ok(None) => {}
+        Ok(diverging) => {
+            return FetchStep::Done(Ok(Fetched {
+                diverging,
+                ..empty(&bounds)
+            }));
+        }
         Err(error) => return FetchStep::Done(Err(error)),
-    };
+    }
     let upto = bounds.upto(fetch.isolation);
     debug_assert!(
         upto <= bounds.high_watermark,
@@ -43,12 +69,6 @@ pub fn try_fetch(partition: &Partition, store: &mut Store, now: Now, fetch: &Fet
     debug_assert!(
         fetch.offset >= bounds.log_start,
         "deleted records are not read"
-    );
-    debug_assert!(
-        fetch
-            .leader_epoch
-            .is_none_or(|epoch| epoch == partition.leader_epoch),
-        "a fenced consumer reads nothing"
     );
     debug_assert!(
         fetch.offset <= bounds.log_end,
@@ -61,11 +81,11 @@ pub fn try_fetch(partition: &Partition, store: &mut Store, now: Now, fetch: &Fet
         bytes_max: fetch.bytes_max.min(limits::FETCH_BYTES_MAX) as usize,
         at_least_one: fetch.at_least_one,
     };
-    match store.read(now, partition.log, fetch.offset, upto, budget) {
+    match store.read(now, log, fetch.offset, upto, budget) {
         ReadOutcome::Ready { records, bytes } => FetchStep::Done(Ok(Fetched {
             aborted: match fetch.isolation {
                 Isolation::ReadUncommitted => Vec::new(),
-                Isolation::ReadCommitted => aborted(partition, store, fetch.offset, &records),
+                Isolation::ReadCommitted => aborted(log, store, fetch.offset, &records),
             },
             records,
             bytes,
@@ -96,16 +116,16 @@ pub fn empty(bounds: &Visible) -> Fetched {
 
 /// The aborted transactions that overlap the records read from an offset.
 fn aborted(
-    partition: &Partition,
+    log: LogId,
     store: &Store,
     from: Offset,
     records: &Records,
 ) -> Vec<(ProducerId, Offset)> {
-    if !store.has_aborted_since(partition.log, from) {
+    if !store.has_aborted_since(log, from) {
         return Vec::new();
     }
     let end = end_of(records).unwrap_or(from);
-    let aborted = store.aborted_in(partition.log, from, end);
+    let aborted = store.aborted_in(log, from, end);
     debug_assert!(
         aborted.is_sorted_by_key(|one| one.first),
         "clients expect aborted transactions in order"
@@ -129,14 +149,12 @@ fn end_of(records: &Records) -> Option<Offset> {
     end
 }
 
-enum Readable {
-    Upto(Visible),
-    Nothing(Fetched),
-}
-
-fn check(partition: &Partition, store: &Store, fetch: &Fetch) -> Result<Readable, ReadError> {
-    partition.check_epoch(fetch.leader_epoch)?;
-    let bounds = partition.visible(store).ok_or(LOG_GONE)?;
+/// Returns where the consumer's log has diverged, if it has.
+fn check(
+    (log, bounds): (LogId, &Visible),
+    store: &Store,
+    fetch: &Fetch,
+) -> Result<Option<(LeaderEpoch, Offset)>, ReadError> {
     let out_of_range = ReadError::OutOfRange {
         offset: fetch.offset,
         log_start: bounds.log_start,
@@ -145,18 +163,13 @@ fn check(partition: &Partition, store: &Store, fetch: &Fetch) -> Result<Readable
     // Divergence comes before range: a reader ahead of a shorter log must be told where to
     // truncate.
     if let Some(epoch) = fetch.last_fetched_epoch {
-        let (known, end) = store
-            .epoch_end(partition.log, epoch)
-            .ok_or(out_of_range.clone())?;
+        let (known, end) = store.epoch_end(log, epoch).ok_or(out_of_range.clone())?;
         if known < epoch || end < fetch.offset {
-            return Ok(Readable::Nothing(Fetched {
-                diverging: Some((known, end)),
-                ..empty(&bounds)
-            }));
+            return Ok(Some((known, end)));
         }
     }
     if fetch.offset < bounds.log_start || fetch.offset > bounds.log_end {
         return Err(out_of_range);
     }
-    Ok(Readable::Upto(bounds))
+    Ok(None)
 }

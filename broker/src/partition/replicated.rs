@@ -37,6 +37,8 @@ pub(crate) struct Replicated {
     pub(crate) for_all: VecDeque<Producer>,
     /// Producers that wait for the leader's own write, and for credit.
     pub(crate) for_leader: VecDeque<Producer>,
+    /// The end of the newest batch that such a producer got an answer for.
+    pub(crate) answered_upto: Offset,
     /// How far all replicas have compacted.
     pub(crate) cleaned: Offset,
     /// Whether the next tick visits it.
@@ -51,6 +53,7 @@ impl Replicated {
             streams: Vec::new(),
             for_all: VecDeque::new(),
             for_leader: VecDeque::new(),
+            answered_upto: Offset::ZERO,
             cleaned: Offset::ZERO,
             is_watched: false,
         })
@@ -91,7 +94,8 @@ impl Replicated {
     pub(crate) fn pacing_streams(&self) -> impl Iterator<Item = &Stream> {
         self.streams.iter().filter(|stream| {
             let follower = self.leader.follower(stream.broker);
-            follower.is_some_and(|one| one.is_in_sync) && self.pace.is_worth_waiting(stream.broker)
+            follower.is_some_and(|one| self.leader.is_counted(one))
+                && self.pace.is_worth_waiting(stream.broker)
         })
     }
 

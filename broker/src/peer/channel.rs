@@ -222,6 +222,10 @@ pub(crate) struct Stream {
     pub(crate) turn_bytes: usize,
     /// Bytes that producers have appended and that no read has made up for. Catch-up sends as many without a charge.
     pub(crate) owed_bytes: usize,
+    /// Whether the follower serves consumers.
+    pub(crate) has_readers: bool,
+    /// No consumer is referred to the follower before this time.
+    pub(crate) shunned_until: Instant,
     in_flight: VecDeque<(Offset, usize, Class)>,
 }
 
@@ -236,6 +240,8 @@ impl Stream {
             queued: None,
             turn_bytes: 0,
             owed_bytes: 0,
+            has_readers: false,
+            shunned_until: Instant::ZERO,
             in_flight: VecDeque::new(),
         }
     }

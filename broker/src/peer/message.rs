@@ -74,12 +74,25 @@ pub enum Message {
     Ack(StreamId, Marks),
     /// A follower ends a stream.
     Leave(StreamId, TopicPartition),
+    /// A follower says what became of a consumer in its rack.
+    Readers(StreamId, Readers),
+    /// A deposed leader has sent its successor every record that it acknowledged, and ends the stream.
+    Relieve(StreamId),
     /// A leader speaks on a stream.
     Feed(StreamId, Feed),
     /// A request with its ticket.
     Ask(u64, Bytes),
     /// The response to the request with this ticket.
     Answer(u64, Bytes),
+}
+
+/// What a follower does with the consumers in its rack.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Readers {
+    /// It serves one, so it needs each new watermark at once.
+    Served,
+    /// It has sent one back, so the leader should refer none to it for a while.
+    SentBack,
 }
 
 /// A leader's message on a stream. The last three end the stream.
@@ -117,6 +130,9 @@ mod kind {
     pub(super) const DIVERGING: u8 = 10;
     pub(super) const START_OVER: u8 = 11;
     pub(super) const GAP: u8 = 12;
+
+    pub(super) const READERS: u8 = 20;
+    pub(super) const RELIEVE: u8 = 21;
 }
 
 /// The frames that wait for the end of the round.
@@ -153,6 +169,14 @@ impl Outbox {
             }
             Message::Ack(stream, marks) => put_marks(self.begin(kind::ACK, 0).u64(stream.0), marks),
             Message::Leave(stream, tp) => put_log(self.begin(kind::LEAVE, 0).u64(stream.0), tp),
+            Message::Readers(stream, readers) => {
+                self.begin(kind::READERS, 0)
+                    .u64(stream.0)
+                    .flag(readers == Readers::Served);
+            }
+            Message::Relieve(stream) => {
+                self.begin(kind::RELIEVE, 0).u64(stream.0);
+            }
             Message::Feed(stream, feed) => self.push_feed(stream, feed),
             Message::Ask(ticket, body) => self.carry(kind::ASK, &[ticket], &[body]),
             Message::Answer(ticket, body) => self.carry(kind::ANSWER, &[ticket], &[body]),
@@ -298,6 +322,15 @@ impl<'a> Frame<'a> {
             }),
             kind::ACK => Message::Ack(StreamId(self.reader.u64()?), self.marks()?),
             kind::LEAVE => Message::Leave(StreamId(self.reader.u64()?), self.log()?),
+            kind::READERS => Message::Readers(
+                StreamId(self.reader.u64()?),
+                if self.reader.flag()? {
+                    Readers::Served
+                } else {
+                    Readers::SentBack
+                },
+            ),
+            kind::RELIEVE => Message::Relieve(StreamId(self.reader.u64()?)),
             kind::ASK => Message::Ask(self.reader.u64()?, self.payload()?),
             kind::ANSWER => Message::Answer(self.reader.u64()?, self.payload()?),
             other => Message::Feed(StreamId(self.reader.u64()?), self.feed(other)?),

@@ -46,9 +46,13 @@ pub(super) struct Candidate {
 
 impl Shard {
     pub(super) fn append(&mut self, now: Now, origin: Origin, append: Append) {
+        let log = match self.locate(&append.topic, append.partition) {
+            Ok(log) => log,
+            Err(error) => return self.hold_or_refuse(now, (origin, append), error),
+        };
         let Append {
-            topic,
-            partition,
+            topic: _,
+            partition: _,
             acks,
             timeout_ms,
             batch,
@@ -58,13 +62,6 @@ impl Shard {
             transaction,
         } = append;
         debug_assert_eq!(info.len(), batch.len(), "the header describes this batch");
-        let log = match self.locate(&topic, partition) {
-            Ok(log) => log,
-            Err(error) => {
-                self.note_refusal(now, &info);
-                return self.refuse_append(origin, error.into());
-            }
-        };
         let candidate = Candidate {
             log,
             acks,
@@ -136,6 +133,16 @@ impl Shard {
         // With memory durability it is answered at once.
         self.handle_advanced(now, log);
         Ok(())
+    }
+
+    /// Names a partition by the id of its topic, if the topic exists.
+    pub(super) fn find_partition(
+        &self,
+        key: &TopicKey,
+        partition: PartitionId,
+    ) -> Option<TopicPartition> {
+        let topic = self.image.resolve(key)?.id;
+        Some(TopicPartition { topic, partition })
     }
 
     /// Finds the log of a partition that this shard leads.

@@ -203,6 +203,8 @@ impl Shard {
             high >= partition.watermark.high(),
             "the watermark only rises"
         );
+        // Otherwise a follower learns the watermark with the next records, or at the next tick.
+        let has_readers = replicated.streams.iter().any(|one| one.has_readers);
         let (tp, has_deletion) = (partition.tp, partition.waiters.has_deletion());
         if partition.watermark.raise(high) {
             self.store.commit(log, high);
@@ -211,6 +213,9 @@ impl Shard {
             }
             self.release_appends(now, log, &self.visible(log)?);
             self.wake_readers(log);
+            if has_readers {
+                self.send_marks(log);
+            }
         }
         self.answer_markers(log, flushed);
         self.answer_producers(now, log);
@@ -253,6 +258,7 @@ impl Shard {
             .for_leader
             .pop_front_if(|one| one.last_offset < upto)
         {
+            replicated.answered_upto = replicated.answered_upto.max(one.last_offset.next());
             let outcome = has_lease
                 .then_some(())
                 .ok_or(PartitionError::NotLeader.into());

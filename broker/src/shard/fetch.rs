@@ -16,9 +16,11 @@ use model::ids::PartitionId;
 use model::time::Now;
 use storage::LogId;
 
+use super::directory::Directory;
+use super::links::Peers;
 use super::{Due, Shard};
 use crate::partition::fetch::{FetchStep, empty, try_fetch};
-use crate::partition::{FetchNeed, FetchWaiter};
+use crate::partition::{FetchNeed, FetchWaiter, Waiters};
 
 /// Parked requests tried again per input; the rest follows with the next input.
 const RETRIES_PER_INPUT_MAX: usize = 256;
@@ -83,6 +85,12 @@ impl Retries {
 
 impl Shard {
     pub(super) fn fetch(&mut self, now: Now, origin: Origin, fetch: Fetch) {
+        if fetch.rack.is_some() && self.peers.is_active {
+            return match self.locate_near(now, origin, &fetch) {
+                Ok(log) => self.advance_fetch(now, log, (origin, fetch)),
+                Err(error) => self.reply_fetched(origin, Err(error)),
+            };
+        }
         match self.locate_leased(now, &fetch.topic, fetch.partition) {
             Ok(log) => self.advance_fetch(now, log, (origin, fetch)),
             Err(error) => self.reply(origin, PartitionReply::Fetched(Err(error.into()))),
@@ -96,7 +104,10 @@ impl Shard {
         origin: Origin,
         (topic, partition): &(TopicKey, PartitionId),
     ) {
-        let Ok(log) = self.locate(topic, *partition) else {
+        let Some(log) = self
+            .find_partition(topic, *partition)
+            .and_then(|tp| self.replica_log(tp))
+        else {
             return;
         };
         let Some(waiter) = self.take_fetch(log, origin) else {
@@ -106,10 +117,11 @@ impl Shard {
             waiter.fetch.partition, *partition,
             "a fetch is parked on its own partition"
         );
-        let Some(partition) = self.directory.get(log) else {
-            return;
+        let step = match self.directory.get(log) {
+            Some(partition) => try_fetch(partition, &mut self.store, now, &waiter.fetch),
+            None => self.try_near(now, log, &waiter.fetch),
         };
-        let result = match try_fetch(partition, &mut self.store, now, &waiter.fetch) {
+        let result = match step {
             FetchStep::Done(result) => result,
             FetchStep::Wait(_, bounds) => Ok(empty(&bounds)),
         };
@@ -117,10 +129,8 @@ impl Shard {
     }
 
     pub(super) fn expire_fetch(&mut self, now: Now, log: LogId, origin: Origin) {
-        let Some(partition) = self.directory.get_mut(log) else {
-            return;
-        };
-        let Some(waiter) = partition.waiters.take_fetch(origin) else {
+        let waiters = waiters_of(&mut self.directory, &mut self.peers, log);
+        let Some(waiter) = waiters.and_then(|waiters| waiters.take_fetch(origin)) else {
             return;
         };
         debug_assert_eq!(waiter.need, FetchNeed::Data, "a disk read has no deadline");
@@ -173,13 +183,11 @@ impl Shard {
     }
 
     fn queue_fetches(&mut self, log: LogId, wakes: impl Fn(FetchNeed) -> bool) {
-        let Some(partition) = self.directory.get_mut(log) else {
+        let Some(waiters) = waiters_of(&mut self.directory, &mut self.peers, log) else {
             return;
         };
         let retries = &mut self.retries;
-        partition
-            .waiters
-            .queue_fetches(wakes, |origin| retries.fetches.push_back((log, origin)));
+        waiters.queue_fetches(wakes, |origin| retries.fetches.push_back((log, origin)));
     }
 
     fn retry_fetch(&mut self, now: Now, log: LogId, origin: Origin) {
@@ -190,7 +198,7 @@ impl Shard {
     }
 
     fn take_fetch(&mut self, log: LogId, origin: Origin) -> Option<FetchWaiter> {
-        let waiter = self.directory.get_mut(log)?.waiters.take_fetch(origin)?;
+        let waiter = waiters_of(&mut self.directory, &mut self.peers, log)?.take_fetch(origin)?;
         debug_assert_eq!(
             waiter.timer.is_some(),
             waiter.need == FetchNeed::Data,
@@ -209,14 +217,17 @@ impl Shard {
             super::Phase::Running,
             "a stopping shard has no fetches"
         );
-        debug_assert!(
-            self.directory.get(log).is_some(),
-            "a fetch without a partition would get no answer"
-        );
-        let Some(partition) = self.directory.get_mut(log) else {
-            return;
+        let step = match self.directory.get_mut(log) {
+            Some(partition) => {
+                let step = try_fetch(partition, &mut self.store, now, &fetch);
+                if let FetchStep::Done(Ok(fetched)) = &step {
+                    partition.traffic.fetched_bytes += fetched.bytes as u64;
+                }
+                step
+            }
+            None => self.try_near(now, log, &fetch),
         };
-        let (need, bounds) = match try_fetch(partition, &mut self.store, now, &fetch) {
+        let (need, bounds) = match step {
             FetchStep::Done(result) => {
                 if let Ok(fetched) = &result {
                     debug_assert_eq!(
@@ -228,9 +239,7 @@ impl Shard {
                         fetched.diverging.is_none() || fetched.bytes == 0,
                         "a diverged consumer gets no records"
                     );
-                    let bytes = u64::try_from(fetched.bytes).unwrap_or(u64::MAX);
-                    partition.traffic.fetched_bytes += bytes;
-                    self.meters.fetched.add(bytes);
+                    self.meters.fetched.add(fetched.bytes as u64);
                 }
                 return self.reply_fetched(origin, result);
             }
@@ -242,15 +251,16 @@ impl Shard {
             (FetchNeed::Data, Some(_)) => deadline,
             (FetchNeed::Data, None) => return self.reply_fetched(origin, Ok(empty(&bounds))),
         };
-        if !partition.waiters.has_room_for_fetch(origin) {
+        let waiters = waiters_of(&mut self.directory, &mut self.peers, log);
+        let Some(waiters) = waiters.filter(|waiters| waiters.has_room_for_fetch(origin)) else {
             return self.reply_fetched(origin, Err(PartitionError::Busy.into()));
-        }
+        };
         assert!(
-            !partition.waiters.has_fetch(origin),
+            !waiters.has_fetch(origin),
             "a ticket is used once while unanswered"
         );
         let timer = timer.map(|until| self.deadlines.insert(until, Due::Fetch(log, origin)));
-        partition.waiters.park_fetch(
+        waiters.park_fetch(
             origin,
             FetchWaiter {
                 fetch,
@@ -263,5 +273,17 @@ impl Shard {
 
     pub(super) fn reply_fetched(&mut self, origin: Origin, result: Result<Fetched, ReadError>) {
         self.reply(origin, PartitionReply::Fetched(result));
+    }
+}
+
+/// The parked requests of a leader, or of a follower that serves consumers.
+fn waiters_of<'a>(
+    directory: &'a mut Directory,
+    peers: &'a mut Peers,
+    log: LogId,
+) -> Option<&'a mut Waiters> {
+    match directory.get_mut(log) {
+        Some(partition) => Some(&mut partition.waiters),
+        None => peers.standby.get_mut(&log)?.readers.as_deref_mut(),
     }
 }

@@ -12,6 +12,7 @@ use storage::{Election, Gap, LogId, Origin, Refusal, SpaceLimit};
 
 use super::{Phase, Shard};
 use crate::metadata::PartitionState;
+use crate::partition::Waiters;
 use crate::peer::follower::{Follower, Step};
 use crate::peer::lineage::Stored;
 use crate::peer::message::{Feed, Marks, Message, StreamId};
@@ -32,7 +33,9 @@ pub(super) struct Standby {
     pub(super) source: Option<PeerCore>,
     /// How far it had compacted when the sweep last looked.
     pub(super) cleaned: Offset,
-    stream: Option<(LinkId, StreamId)>,
+    pub(super) stream: Option<(LinkId, StreamId)>,
+    /// The parked fetches, from the first consumer until the end of the stream.
+    pub(super) readers: Option<Box<Waiters>>,
     acked: Option<Marks>,
     /// The log start that it has asked the store for.
     wanted_start: Offset,
@@ -60,7 +63,8 @@ impl Shard {
         if known
             .is_some_and(|one| one.source == source && one.follower.epoch() == record.leader_epoch)
         {
-            return;
+            // It may have left the ISR.
+            return self.wake_all_readers(log);
         }
         self.remove_standby(log);
         let standby = Standby {
@@ -69,6 +73,7 @@ impl Shard {
             source,
             cleaned: Offset::ZERO,
             stream: None,
+            readers: None,
             acked: None,
             wanted_start: Offset::ZERO,
             is_listed: false,
@@ -149,7 +154,8 @@ impl Shard {
         }
     }
 
-    fn leave_stream(&mut self, log: LogId) {
+    pub(super) fn leave_stream(&mut self, log: LogId) {
+        self.dismiss_readers(log);
         let Some(standby) = self.peers.standby.get_mut(&log) else {
             return;
         };
@@ -241,6 +247,9 @@ impl Shard {
         if start > bounds.log_start.max(standby.wanted_start) {
             standby.wanted_start = start;
             self.store.delete_records(now, log, start);
+        }
+        if standby.readers.is_some() {
+            self.wake_readers(log);
         }
         self.schedule_ack(log);
     }

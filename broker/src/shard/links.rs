@@ -88,6 +88,8 @@ pub(super) struct Peers {
     pub(super) standby_logs: BTreeMap<TopicPartition, LogId>,
     /// Elected replicas whose writes have not ended yet.
     pub(super) elected: BTreeSet<LogId>,
+    /// Replicas that are about to lead.
+    pub(super) heirs: BTreeMap<LogId, super::succession::Heir>,
     /// Followers that may have progress to report.
     pub(super) unacked: Vec<LogId>,
     /// Led partitions that are not at rest.
@@ -262,10 +264,22 @@ impl Shard {
             (false, Message::Subscribe(asked)) => self.handle_subscribe(now, link, asked)?,
             (false, Message::Ack(stream, marks)) => self.handle_ack(now, link, stream, marks)?,
             (false, Message::Leave(stream, tp)) => self.handle_leave(now, link, stream, tp),
-            (false, Message::Feed(..) | Message::Answer(..))
+            (false, Message::Readers(stream, readers)) => {
+                self.handle_readers(now, (link, stream), readers);
+            }
+            (true, Message::Relieve(stream)) => {
+                if let Some(log) = channel.streams.get(&stream).copied() {
+                    self.handle_relieve(now, log);
+                }
+            }
+            (false, Message::Feed(..) | Message::Answer(..) | Message::Relieve(_))
             | (
                 true,
-                Message::Ask(..) | Message::Subscribe(_) | Message::Ack(..) | Message::Leave(..),
+                Message::Ask(..)
+                | Message::Subscribe(_)
+                | Message::Ack(..)
+                | Message::Leave(..)
+                | Message::Readers(..),
             ) => {
                 return Err("it sent a message in the wrong direction");
             }
@@ -373,6 +387,7 @@ impl Shard {
             "a subscription ends with its link"
         );
         self.peers.elected.clear();
+        self.dismiss_heirs();
         self.report_lost_asks(now);
     }
 
@@ -425,6 +440,7 @@ impl Shard {
             "every standby is indexed"
         );
         self.report_lost_asks(now);
+        self.advance_heirs(now);
         self.start_elected(now);
         self.react(now);
         self.release_confirmed(now);

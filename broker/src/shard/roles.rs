@@ -116,6 +116,9 @@ impl Shard {
             }
             self.end_leadership(now, log, &self.not_leader(tp));
         }
+        if is_elected && self.awaits_predecessor(now, log) {
+            return self.expect_to_lead(now, log);
+        }
         if is_elected && (!has_copies || self.is_written(log)) {
             return self.begin_leadership(now, (tp, log), record, policies);
         }
@@ -137,6 +140,7 @@ impl Shard {
                 },
             );
             self.peers.elected.insert(log);
+            self.expect_to_lead(now, log);
         }
     }
 
@@ -229,6 +233,7 @@ impl Shard {
         }
         self.retry_subscriptions(now, Some(tp));
         self.advance_leader(now, log);
+        self.release_held(now, log);
     }
 
     fn keep_leading(&mut self, now: Now, log: LogId, record: &PartitionState, policies: &Policies) {
@@ -292,6 +297,7 @@ impl Shard {
         self.leadership_ended(now, partition.tp);
         self.fail_waiters(now, &mut partition.waiters, error);
         if let Some(mut replicated) = partition.replicated {
+            self.relieve(now, (partition.tp, log), &replicated);
             for origin in replicated.take_producers() {
                 self.reply(origin, PartitionReply::Appended(Err(error.clone().into())));
             }

@@ -95,6 +95,7 @@ pub(crate) fn fetch(topic: &str, offset: u64) -> Fetch {
         isolation: Isolation::ReadUncommitted,
         bytes_max: 1 << 20,
         at_least_one: true,
+        rack: None,
         wait_until: None,
     }
 }

@@ -6,6 +6,8 @@
 //! Source: docs/design/replication.md#what-clients-see.
 
 mod moves;
+mod near;
+mod succession;
 
 use api::error::{AppendError, PartitionError, ReadError};
 use api::metadata::TopicFilter;
@@ -114,6 +116,15 @@ impl Trio {
     }
 
     fn elect(&mut self, node: usize, kind: ElectionKind) {
+        self.appoint(node, kind);
+        if self.replica(node).role != Role::Leader {
+            // It waits for a predecessor that the test holds back.
+            self.pass(500);
+        }
+        assert_eq!(self.replica(node).role, Role::Leader);
+    }
+
+    fn appoint(&mut self, node: usize, kind: ElectionKind) {
         self.decide(ReplicaCommand::Elect(vec![Election {
             tp: TP,
             partition_epoch: self.record().partition_epoch,
@@ -121,7 +132,6 @@ impl Trio {
             epoch: self.epoch(node),
             kind,
         }]));
-        assert_eq!(self.replica(node).role, Role::Leader);
     }
 
     fn lose(&mut self, node: usize) {

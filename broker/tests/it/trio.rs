@@ -185,7 +185,7 @@ impl Trio {
                 id: id(node),
                 host,
                 port: 9092,
-                rack: None,
+                rack: Some(format!("rack {node}")),
                 listeners: Vec::new(),
             },
             incarnation: u128::from(self.serial).to_le_bytes(),

@@ -152,6 +152,7 @@ async fn first_unread(cores: &Cores, (partition, mut offset): Place) -> Option<U
             isolation: Isolation::ReadUncommitted,
             bytes_max: 1,
             at_least_one: true,
+            rack: None,
             wait_until: None,
         });
         let Ok(Reply::Partition(PartitionReply::Fetched(Ok(fetched)))) = cores.ask(fetch).await

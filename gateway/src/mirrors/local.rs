@@ -87,6 +87,7 @@ impl Log {
             isolation,
             bytes_max,
             at_least_one: true,
+            rack: None,
             wait_until: None,
         };
         match self.cores.ask(PartitionCommand::Fetch(fetch)).await? {

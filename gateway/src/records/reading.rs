@@ -391,6 +391,7 @@ pub(crate) async fn fetch(
         isolation: Isolation::ReadCommitted,
         bytes_max,
         at_least_one: true,
+        rack: None,
         wait_until: wait.map(|wait| cores.after(wait)),
     });
     let patience = ANSWER_TIME_MAX + wait.unwrap_or_default();

@@ -7,7 +7,7 @@
 //! KIP-516 (13), KIP-903 (15).
 
 use api::metadata::Leader;
-use api::partition::Records;
+use api::partition::{Rack, Records};
 use bytes::Bytes;
 
 use super::leaders::{end_with_endpoints, end_with_leader};
@@ -61,6 +61,8 @@ pub(crate) struct FetchRequest {
     pub(crate) partitions: Few<PartitionAsked>,
     /// Partitions that the reader's session is to leave out from now on.
     pub(crate) forgotten: Vec<(TopicLabel, i32)>,
+    /// The consumer's rack; from version 11 on.
+    pub(crate) rack: Option<Rack>,
 }
 
 /// Reads a request body that begins at `body`.
@@ -93,6 +95,7 @@ pub(crate) fn parse(
         topics: Few::new(),
         partitions: Few::new(),
         forgotten: Vec::new(),
+        rack: None,
     };
     if version >= 7 {
         request.session_id = reader.i32()?;
@@ -103,7 +106,7 @@ pub(crate) fn parse(
         parse_forgotten(&mut reader, version, &mut request, names)?;
     }
     if version >= 11 {
-        reader.text_bytes()?; // rack
+        request.rack = Rack::named(reader.text_bytes()?);
     }
     reader.end_struct()?;
     Ok(request)
@@ -201,6 +204,8 @@ pub(crate) struct PartitionAnswer {
     pub(crate) records: Records,
     /// The new leader, with an error; from version 16 on.
     pub(crate) leader: Option<Box<Leader>>,
+    /// The broker that the consumer should fetch from instead.  spec: KIP-392
+    pub(crate) preferred_replica: i32,
 }
 
 /// The top-level fields of a response.
@@ -301,7 +306,7 @@ fn write_answer(writer: &mut Writer<'_>, head: ResponseHead, answer: &PartitionA
         writer.null_array();
     }
     if head.version >= 11 {
-        writer.i32(-1); // preferred read replica.  spec: KIP-392
+        writer.i32(answer.preferred_replica);
     }
     writer.length(answer.records.iter().map(Bytes::len).sum());
 }

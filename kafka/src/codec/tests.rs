@@ -388,6 +388,7 @@ proptest! {
             .flat_map(|(_, partitions)| partitions)
             .map(|(index, offset, records)| fetch::PartitionAnswer {
                 leader: None,
+                preferred_replica: *index,
                 index: *index,
                 code: 0,
                 high_watermark: *offset,
@@ -410,7 +411,7 @@ proptest! {
             prop_assert_eq!(decoded.high_watermark, answer.high_watermark);
             prop_assert_eq!(decoded.records.as_deref(), Some(&answer.records.concat()[..]));
             prop_assert_eq!(decoded.aborted_transactions.is_some(), is_committed);
-            prop_assert_eq!(decoded.preferred_read_replica, -1);
+            prop_assert_eq!(decoded.preferred_read_replica, if version >= 11 { answer.index } else { -1 });
             if version >= 12 {
                 let expected = answer.diverging.unwrap_or((-1, -1));
                 let diverging = &decoded.diverging_epoch;
@@ -471,6 +472,7 @@ fn records_leave_as_the_chunks_that_were_given() {
     }];
     let answer = fetch::PartitionAnswer {
         leader: None,
+        preferred_replica: -1,
         index: 0,
         code: 0,
         high_watermark: 1,
@@ -500,6 +502,7 @@ fn a_fetch_response_of_version_4_has_these_bytes() {
     }];
     let answer = fetch::PartitionAnswer {
         leader: None,
+        preferred_replica: -1,
         index: 1,
         code: 0,
         high_watermark: 5,

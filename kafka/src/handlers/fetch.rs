@@ -86,6 +86,7 @@ fn terms(call: &Call<'_>, body: &FetchRequest, turn: Turn) -> Terms {
             _ => Isolation::ReadCommitted,
         },
         turn,
+        rack: body.rack,
     }
 }
 
@@ -169,6 +170,10 @@ fn answer(part: Progress, version: i16, config: &KafkaConfig) -> PartitionAnswer
     };
     match part.view {
         None => failed(Code::UnknownTopicOrPartition),
+        Some(Err(ReadError::Referred(broker))) => PartitionAnswer {
+            preferred_replica: values::wire_broker(broker),
+            ..failed(Code::None)
+        },
         Some(Err(error)) => PartitionAnswer {
             leader: match &error {
                 ReadError::Partition(error) if version >= FIRST_WITH_LEADER => {
@@ -194,6 +199,7 @@ fn answer(part: Progress, version: i16, config: &KafkaConfig) -> PartitionAnswer
                 .collect(),
             records: part.records,
             leader: None,
+            preferred_replica: -1,
         },
     }
 }
@@ -209,5 +215,6 @@ fn failure(index: i32, code: Code) -> PartitionAnswer {
         aborted: Vec::new(),
         records: Records::new(),
         leader: None,
+        preferred_replica: -1,
     }
 }

@@ -125,6 +125,10 @@ crate::meters! {
         refused: Counter = "rapidmq_appends_refused_total" Count ["core"],
         /// Bytes of records that clients fetched.
         fetched: Counter = "rapidmq_fetched_bytes_total" Bytes ["core"],
+        /// The part of those bytes that followers served to consumers in their rack.
+        fetched_near: Counter = "rapidmq_follower_fetched_bytes_total" Bytes ["core"],
+        /// Fetches that a leader referred to a follower in the consumer's rack.
+        referred: Counter = "rapidmq_fetches_referred_total" Count ["core"],
         /// Logins and renewals that succeeded.
         logins: ByName<Counter> = "rapidmq_logins_total" Count ["mechanism"],
         /// Logins that were refused because the password or token was wrong.

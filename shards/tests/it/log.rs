@@ -88,6 +88,7 @@ fn fetch(now: Now, partition: PartitionId, offset: Offset) -> Command {
         isolation: Isolation::ReadUncommitted,
         bytes_max: 1 << 20,
         at_least_one: true,
+        rack: None,
         wait_until: Some(now.instant.after(Duration::from_secs(5))),
     }))
 }

@@ -43,6 +43,7 @@ fn fetch(need: FetchNeed) -> FetchWaiter {
         isolation: Isolation::ReadUncommitted,
         bytes_max: 1,
         at_least_one: true,
+        rack: None,
         wait_until: None,
     };
     FetchWaiter {

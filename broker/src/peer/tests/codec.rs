@@ -7,7 +7,7 @@ use model::time::Instant;
 use model::wire::DecodeError;
 
 use super::{TP, offset, stored};
-use crate::peer::message::{Feed, Frame, Marks, Message, Outbox, StreamId, Subscribe};
+use crate::peer::message::{Feed, Frame, Marks, Message, Outbox, Readers, StreamId, Subscribe};
 
 const STREAM: StreamId = StreamId(9);
 
@@ -46,6 +46,9 @@ fn samples() -> Vec<Message> {
         Message::Leave(STREAM, TP),
         Message::Ask(1, body.clone()),
         Message::Answer(1, body),
+        Message::Readers(STREAM, Readers::Served),
+        Message::Readers(STREAM, Readers::SentBack),
+        Message::Relieve(STREAM),
     ];
     messages.extend(feeds.map(|feed| Message::Feed(STREAM, feed)));
     messages

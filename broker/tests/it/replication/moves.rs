@@ -20,7 +20,7 @@ use crate::trio::{TP, Trio, WALL_MS, id};
 const RATE: u64 = 100_000;
 
 impl Trio {
-    fn aim(&mut self, target: Option<&[usize]>, throttle: Option<u64>) {
+    pub(super) fn aim(&mut self, target: Option<&[usize]>, throttle: Option<u64>) {
         let target = target.map(|nodes| nodes.iter().copied().map(id).collect());
         self.decide(ReplicaCommand::Reassign(Targets {
             each: vec![(TP, target)],

@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use api::error::{PartitionError, ReadError};
-use api::partition::{Fetch, Fetched, Isolation, Records};
+use api::partition::{Fetch, Fetched, Isolation, Rack, Records};
 use api::{PartitionCommand, PartitionReply, Reply, SessionError};
 use bytes::Bytes;
 use model::limits::BATCH_BYTES_DEFAULT;
@@ -37,6 +37,8 @@ pub(super) struct Terms {
     pub(super) isolation: Isolation,
     /// How the request uses its fetch session.
     pub(super) turn: Turn,
+    /// The consumer's rack.
+    pub(super) rack: Option<Rack>,
 }
 
 impl Terms {
@@ -91,7 +93,7 @@ pub(super) struct LongPoll {
     unanswered: usize,
     reserved: u64,
     bytes: u64,
-    // An error or a divergence: the reader wants to know at once.
+    // An error, a referral or a divergence: the reader wants to know at once.
     is_urgent: bool,
 }
 
@@ -235,6 +237,7 @@ impl LongPoll {
             bytes_max: u32::try_from(bytes_max).unwrap_or(u32::MAX),
             at_least_one: is_nothing_there,
             wait_until: ask.wait_until,
+            rack: self.terms.rack,
         });
         // A whole batch may come instead of the few bytes wanted.
         let whole = if is_nothing_there {

@@ -2,7 +2,7 @@
 //!
 //! Owns: the session of a connection; the omission of unchanged partitions.
 //! Never: outlives its connection: the reader begins another one.
-//! Invariants: records, errors and changed offsets are always sent; a partition that returned
+//! Invariants: records, errors, referrals and changed offsets are always sent; a partition that returned
 //! records moves to the end of the order.
 //! Source: docs/design/kafka.md#fetch-sessions; KIP-227, KIP-516 (ids of topics).
 
@@ -231,6 +231,7 @@ impl Session {
             part.turn = self.next_turn;
             self.next_turn += 1;
         }
-        has_records || has_moved || answer.code != 0 || answer.diverging.is_some()
+        let is_referred = answer.preferred_replica >= 0;
+        has_records || has_moved || answer.code != 0 || answer.diverging.is_some() || is_referred
     }
 }

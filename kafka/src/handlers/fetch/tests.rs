@@ -156,6 +156,7 @@ fn every_version_reads_and_answers() {
                 isolation: Isolation::ReadCommitted,
                 bytes_max: 1 << 20,
                 at_least_one: true,
+                rack: None,
                 wait_until: Some(deadline),
             };
             assert_eq!(fetch, expected);
@@ -567,5 +568,29 @@ fn only_long_waits_for_any_record_end_at_a_common_tick() {
         talk.request(&body, 11);
         let until = fetches(&mut talk)[0].1.wait_until.expect("it waits");
         assert_eq!(until.as_nanos(), ends_ms * 1_000_000);
+    }
+}
+
+#[test]
+fn a_referral_ends_the_wait_and_is_repeated_in_a_session() {
+    let mut talk = Conversation::new();
+    let mut body = request(12, 1);
+    body.rack_id = text("b");
+    for epoch in 0..3 {
+        body.session_epoch = epoch;
+        let response = talk.round(&body, 12, |command| {
+            let Command::Partition(PartitionCommand::Fetch(fetch)) = command else {
+                panic!("{command:?}")
+            };
+            assert!(fetch.rack.is_some() && fetch.rack == api::partition::Rack::named(b"b"));
+            failed(ReadError::Referred(model::ids::BrokerId::new(0)))
+        });
+        let partition = &response.responses[0].partitions[0];
+        assert_eq!(
+            (partition.error_code, partition.preferred_read_replica),
+            (0, 0)
+        );
+        assert_ne!(response.session_id, 0);
+        body.session_id = response.session_id;
     }
 }

@@ -37,6 +37,7 @@ fn request(session: (i32, i32), parts: &[(&str, i32, i64)]) -> FetchRequest {
         topics: Few::new(),
         partitions: Few::new(),
         forgotten: Vec::new(),
+        rack: None,
     };
     for (name, index, offset) in parts {
         request.topics.push(TopicSpan {
@@ -52,6 +53,7 @@ fn request(session: (i32, i32), parts: &[(&str, i32, i64)]) -> FetchRequest {
 fn answers(request: &FetchRequest, full: &[i32], end: i64) -> Vec<PartitionAnswer> {
     let answer = |asked: &PartitionAsked| PartitionAnswer {
         leader: None,
+        preferred_replica: -1,
         index: asked.index,
         code: 0,
         high_watermark: end,
