@@ -459,6 +459,10 @@ pub struct Reader {
     is_out_of_range: bool,
     /// Whether the reader stops after each response until it is resumed.
     is_paced: bool,
+    /// Empty for none.
+    rack: &'static str,
+    /// The broker that the reader was referred to. It stays there until an error or another referral.
+    referred: Option<i32>,
     finding: Option<String>,
 }
 
@@ -486,6 +490,8 @@ impl Reader {
             is_done: false,
             is_out_of_range: false,
             is_paced: false,
+            rack: "",
+            referred: None,
             finding: None,
         }
     }
@@ -493,6 +499,15 @@ impl Reader {
     /// Moves a new reader to an offset.
     pub(crate) fn at(self, next: i64) -> Self {
         Self { next, ..self }
+    }
+
+    /// Puts a new reader into a rack.
+    pub(crate) fn within(self, rack: &'static str) -> Self {
+        Self { rack, ..self }
+    }
+
+    pub(crate) fn referred(&self) -> Option<i32> {
+        self.referred
     }
 
     /// Allows one more fetch, which waits for new records.
@@ -537,7 +552,7 @@ impl Reader {
         let connection = match self.connection.filter(|id| world.inbox(*id).is_some()) {
             Some(connection) => connection,
             None => {
-                self.is_asking = false;
+                (self.is_asking, self.referred) = (false, None);
                 *self.connection.insert(world.connect())
             }
         };
@@ -552,7 +567,15 @@ impl Reader {
                 .and_then(|topic| topic.partitions.first());
             let code = partition.map_or(answer.error_code, |partition| partition.error_code);
             let is_retriable = world.excuses(code) || matches!(code, 3 | 5 | 6);
-            if let Some(partition) = partition.filter(|partition| partition.error_code == 0) {
+            self.referred.take_if(|_| code != 0);
+            if let Some(partition) = partition.filter(|one| one.preferred_read_replica >= 0) {
+                assert!(
+                    !self.rack.is_empty(),
+                    "only a consumer with a rack is referred"
+                );
+                self.referred = Some(partition.preferred_read_replica);
+            } else if let Some(partition) = partition.filter(|partition| partition.error_code == 0)
+            {
                 self.read_batches(partition);
             } else if !is_retriable {
                 let place = (self.partition, self.next);
@@ -565,7 +588,8 @@ impl Reader {
             self.is_asking = true;
             let leader = Target::Leader(self.topic, self.partition);
             let request = self.request(world.leader_epoch(&leader));
-            world.send(connection, leader, frame(&request, FETCH, 0));
+            let target = self.referred.map_or(leader, Target::Broker);
+            world.send(connection, target, frame(&request, FETCH, 0));
         }
     }
 
@@ -637,6 +661,7 @@ impl Reader {
         request.min_bytes = 1;
         request.max_bytes = 1 << 20;
         request.session_epoch = -1;
+        request.rack_id = StrBytes::from(self.rack);
         request.isolation_level = i8::from(self.wanted == Wanted::Committed);
         request.topics = vec![topic];
         request

@@ -17,6 +17,8 @@ pub enum Target {
     Any,
     /// The leader of a partition.
     Leader(&'static str, i32),
+    /// A broker that a fetch response has named.
+    Broker(i32),
     /// The coordinator of a group.
     Group(String),
     /// The coordinator of a transactional id.

@@ -149,7 +149,13 @@ impl Port<'_> {
                 .routes
                 .get(&target)
                 .filter(|route| !route.is_stale);
-            let node = known.map_or(any, |route| route.node);
+            let node = match target {
+                Target::Broker(id) => {
+                    self.fleet.notes.reached.insert(Rare::Referred);
+                    usize::try_from(id - 1).unwrap_or(any)
+                }
+                _ => known.map_or(any, |route| route.node),
+            };
             if known.is_none()
                 && let Some(question) = lookup_of(&target)
             {
@@ -313,7 +319,7 @@ impl Network for Port<'_> {
 
 fn lookup_of(target: &Target) -> Option<Bytes> {
     match target {
-        Target::Any => None,
+        Target::Any | Target::Broker(_) => None,
         Target::Leader(name, _) => {
             let mut topic = MetadataRequestTopic::default();
             topic.name = Some(StrBytes::from(*name));

@@ -22,6 +22,8 @@ use crate::served::Stimulus;
 pub(super) const NODES_MAX: usize = 5;
 /// The machine of all clients. Each client is one of its threads.
 pub(super) const CLIENTS: usize = NODES_MAX;
+/// The nodes take turns at these racks.
+pub(super) const RACKS: [&str; 3] = ["a", "b", "c"];
 /// Data cores of the largest node. A core's thread has the number of its shard.
 pub(super) const CORES_MAX: usize = 3;
 /// The thread of the control core.

@@ -126,6 +126,10 @@ StorageError,
         Removed,
 /// A topic got another partition.
 PartitionAdded,
+        /// A consumer was referred to another broker.
+        Referred,
+        /// A consumer got records from a follower in its rack.
+        ReadNear,
         /// A client got NOT_ENOUGH_REPLICAS.
         NotEnoughReplicas,
         /// A client got NOT_ENOUGH_REPLICAS_AFTER_APPEND.

@@ -11,7 +11,8 @@ use model::time::Instant;
 use super::classic::Classic;
 use super::fleet::Fleet;
 use super::library::{Library, Port};
-use super::net::{Event, Packet, Socket};
+use super::net::{Event, Packet, RACKS, Socket};
+use super::notes::Rare;
 use super::operator::{Chore, Operator};
 use super::plan::pick;
 use super::truth::{PRICES, SCRATCH, TRIMMED};
@@ -288,6 +289,16 @@ impl Writer {
 }
 
 impl Consumer {
+    fn start_over(&mut self, port: &mut Port<'_>, pace: Pace, start: u64) {
+        let rack = pick(port.prng(), &RACKS);
+        // A follower's watermark may be behind, so only the leader can tell that everything was read.
+        let is_near = pace != Pace::Verify && port.prng().chance(1, 2);
+        let reader = Reader::new(self.topic, self.partition, Wanted::Committed);
+        self.reader = reader
+            .at(start.cast_signed())
+            .within(if is_near { rack } else { "" });
+    }
+
     fn work(&mut self, port: &mut Port<'_>, pace: Pace, writes: Writes) -> Result<(), String> {
         let Some(start) = port
             .fleet
@@ -297,8 +308,6 @@ impl Consumer {
         else {
             return Ok(());
         };
-        let fresh =
-            || Reader::new(self.topic, self.partition, Wanted::Committed).at(start.cast_signed());
         let starts_over =
             pace == Pace::Verify && !std::mem::replace(&mut self.has_started_over, true);
         // Old records come from the disk, where they may have rotted.
@@ -306,7 +315,7 @@ impl Consumer {
             || self.reader.is_out_of_range()
             || (writes == Writes::More && port.prng().chance(1, 30))
         {
-            self.reader = fresh();
+            self.start_over(port, pace, start);
         }
         if writes == Writes::More || (pace != Pace::Verify && !self.reader.is_done()) {
             self.reader.resume();
@@ -330,6 +339,14 @@ impl Consumer {
         let upto = self.reader.position().cast_unsigned();
         if partition.has_lost() || upto == from {
             return Ok(());
+        }
+        let leader = partition.record.leader.map(|id| id.get().cast_signed());
+        if self
+            .reader
+            .referred()
+            .is_some_and(|broker| Some(broker) != leader)
+        {
+            port.fleet.notes.reached.insert(Rare::ReadNear);
         }
         let stable = partition
             .history

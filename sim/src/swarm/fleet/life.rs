@@ -20,6 +20,7 @@ use model::time::Instant;
 use storage::recovery::Recovered;
 
 use super::{Clock, Fleet, Process};
+use crate::swarm::net::RACKS;
 use crate::swarm::net::{Address, Event, Mail, Packet, broker_of};
 use crate::swarm::notes::Rare;
 use crate::swarm::plan::{Fault, index, pick};
@@ -148,7 +149,7 @@ impl Fleet {
                 id: config.broker,
                 host: at.to_string(),
                 port: 9092,
-                rack: None,
+                rack: Some(RACKS[at.node % RACKS.len()].to_owned()),
                 listeners: Vec::new(),
             },
             shards: machine.cores,
