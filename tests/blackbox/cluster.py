@@ -121,6 +121,11 @@ class Node(Broker):
         """Runs `rapidmq cluster` against this node; returns the completed process."""
         return subprocess.run(self.inside(binary(), "cluster", *args, "--http", self.http), capture_output=True, text=True, timeout=60)
 
+    def metric(self, name):
+        """The sum of a metric over its labels."""
+        text = subprocess.check_output(self.inside("curl", "-fsS", f"http://{self.http}/metrics"), text=True, timeout=60)
+        return sum(float(line.split()[-1]) for line in text.splitlines() if line.startswith(name + "{"))
+
     def invite(self):
         """A new token."""
         done = self.cluster("invite")

@@ -8,7 +8,7 @@ import threading
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-bootstrap, topic, partitions, interval_ms, timeout_ms = *sys.argv[1:3], *map(int, sys.argv[3:])
+bootstrap, topic, partitions, interval_ms, timeout_ms, rack = *sys.argv[1:3], *map(int, sys.argv[3:6]), sys.argv[6]
 COMMON = {"bootstrap.servers": bootstrap, "log_level": 2, "socket.timeout.ms": timeout_ms, "socket.connection.setup.timeout.ms": timeout_ms,
           "api.version.request.timeout.ms": timeout_ms, "reconnect.backoff.max.ms": 1000}
 
@@ -33,7 +33,7 @@ def write():
 
 def read():
     consumer = Consumer(COMMON | {"group.id": topic, "enable.auto.commit": False, "auto.offset.reset": "earliest",
-                                  "session.timeout.ms": 10_000})
+                                  "session.timeout.ms": 10_000, "client.rack": rack})
     consumer.subscribe([topic])
     while True:
         records = [record for record in consumer.consume(1000, 0.2) if not record.error()]

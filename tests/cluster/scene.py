@@ -17,27 +17,40 @@ def rapidmq(home, hosts):
     for node in cluster.nodes:
         # Each host has all ports to itself, so the nodes use the default ones.
         node.listen = f"{node.host.address}:9092"
+        node.flags += ["--set", f"rack={node.host.address}"]
     return cluster
 
 
 @contextlib.contextmanager
-def staged(home, system=rapidmq, nodes=3, has_disks=False):
-    """A scene whose clients make progress. Faults of the disks need `has_disks`."""
+def staged(home, system=rapidmq, nodes=3, has_disks=False, spares=0, has_racks=False):
+    """A scene whose clients make progress. Faults of the disks need `has_disks`. `spares` can join later.
+
+    Each host is a rack. With `has_racks`, the first client is in the rack of the first node, and so on.
+    """
     with contextlib.ExitStack() as stack:
-        cluster = system(home, hosts=stack.enter_context(lan.hosts(nodes)))
+        cluster = system(home, hosts=stack.enter_context(lan.hosts(nodes + spares)))
+        racks = [node.host.address if has_racks else "" for node in cluster.nodes]
+        cluster.nodes, waiting = cluster.nodes[:nodes], cluster.nodes[nodes:]
         for number, node in enumerate(cluster.nodes if has_disks else ()):
             node.disk = stack.enter_context(Disk(home / f"disk-{number}"))
             node.data = node.disk.where / "data"
         stack.enter_context(cluster)
-        scene = Scene(cluster, stack.enter_context(Workload(cluster)))
+        scene = Scene(cluster, stack.enter_context(Workload(cluster, racks, 3 if nodes >= 3 else -1)), waiting)
         scene.load.wait_for_progress()
-        scene.settle()
+        if nodes >= 3:
+            scene.settle()
         yield scene
 
 
 class Scene:
-    def __init__(self, cluster, load):
-        self.cluster, self.load = cluster, load
+    def __init__(self, cluster, load, spares=()):
+        self.cluster, self.load, self.spares = cluster, load, list(spares)
+
+    def grow(self):
+        """Lets a spare node join, and returns it."""
+        token = self.cluster.controller().invite()
+        self.cluster.nodes.append(self.spares.pop(0))
+        return self.cluster.nodes[-1].join(token)
 
     def others(self, node):
         return [other for other in self.cluster.nodes if other is not node]

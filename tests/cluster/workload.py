@@ -1,7 +1,7 @@
 """Three real clients that write and read while faults happen, and the verdict on their histories.
 
 Each client is a process with an idempotent producer and a group member, on a topic and in a group of its own name.
-Arguments: bootstrap, topic, partitions, milliseconds between records, request timeout in milliseconds.
+Arguments: bootstrap, topic, partitions, milliseconds between records, request timeout in milliseconds, rack (empty for none).
 Output: `acked PARTITION OFFSET NAME`, `failed ERROR`, `read PARTITION OFFSET NAME`, `committed PARTITION OFFSET`.
 A line on its standard input ends the writing, and it answers `flushed`.
 """
@@ -89,15 +89,16 @@ class Journal:
 class Workload:
     """The clients run inside the `with` block. `journals` has them by topic."""
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, racks=("", "", ""), replicas=3, interval_ms=INTERVAL_MS):
         self.cluster, self.processes = cluster, []
+        self.racks, self.replicas, self.interval_ms = racks, replicas, interval_ms
         self.journals = {name: Journal() for name in PROGRAMS}
 
     def __enter__(self):
         for topic in self.journals:
-            self.cluster.create(topic, PARTITIONS, {"segment.bytes": 1 << 20})
-        for program, (topic, journal) in zip(PROGRAMS.values(), self.journals.items()):
-            command = [*program, self.cluster.bootstrap, topic, PARTITIONS, INTERVAL_MS, REQUEST_TIMEOUT_MS]
+            self.cluster.create(topic, PARTITIONS, {"segment.bytes": 1 << 20}, self.replicas)
+        for program, rack, (topic, journal) in zip(PROGRAMS.values(), self.racks, self.journals.items()):
+            command = [*program, self.cluster.bootstrap, topic, PARTITIONS, self.interval_ms, REQUEST_TIMEOUT_MS, rack]
             self.processes.append(subprocess.Popen(map(str, command), stdin=subprocess.PIPE, stdout=subprocess.PIPE))
             threading.Thread(target=self._listen, args=(self.processes[-1], journal), daemon=True).start()
         return self
@@ -129,6 +130,12 @@ class Workload:
         now = time.monotonic()
         self.wait_for_writes()
         self._wait("commits", lambda journal: journal.commit_time > now + 1)
+
+    def wait_for_reads(self):
+        """Waits until every client has read what was acknowledged up to now, in every partition."""
+        self.wait_for_writes()
+        names = {journal: {name for _, _, name in journal.acked[:]} for journal in self.journals.values()}
+        self._wait("reads", lambda journal: names[journal] <= {name for _, _, name in journal.read.copy()})
 
     def flush(self):
         for process in self.processes:

@@ -63,7 +63,7 @@ func main() {
 	topic := os.Args[2]
 	go write(topic, must(strconv.Atoi(os.Args[3])), millis(os.Args[4]))
 	client := connect(kgo.ConsumerGroup(topic), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
-		kgo.SessionTimeout(10*time.Second), kgo.FetchMaxWait(500*time.Millisecond))
+		kgo.SessionTimeout(10*time.Second), kgo.FetchMaxWait(500*time.Millisecond), kgo.Rack(os.Args[6]))
 	for {
 		records := client.PollFetches(context.Background()).Records()
 		ends := map[int32]int64{}

@@ -22,6 +22,7 @@ public final class HistoryClient {
         config.put("delivery.timeout.ms", "600000");
         config.put("max.block.ms", "600000");
         config.put("group.id", args[1]);
+        config.put("client.rack", args[5]);
         config.put("enable.auto.commit", "false");
         config.put("auto.offset.reset", "earliest");
         config.put("session.timeout.ms", "10000");
