@@ -55,14 +55,17 @@ fn a_leader_that_is_cut_off_in_one_direction_is_replaced() {
 fn a_leader_that_stops_hands_over_first() {
     let mut world = World::of(1, 3);
     world.give(0, Input::Stop);
-    world.within(100, |world| world.machines[0].node.is_none());
+    world.pass(100);
     assert!(!world.is_active(1, 1));
     assert!(
         [1, 2]
             .into_iter()
             .any(|at| world.node(at).raft().term() == 2)
     );
-    world.within(50, has_new_leader);
+    // It still serves, so that its clients hear of the new leaders.
+    assert!(world.machines[0].node.is_some());
+    world.within(300, |world| world.machines[0].node.is_none());
+    assert!(has_new_leader(&world));
 }
 
 #[test]
