@@ -225,7 +225,13 @@ impl Shard {
                 }
                 step
             }
-            None => self.try_near(now, log, &fetch),
+            None => {
+                let step = self.try_near(now, log, &fetch);
+                if let FetchStep::Done(Ok(fetched)) = &step {
+                    self.meters.fetched_near.add(fetched.bytes as u64);
+                }
+                step
+            }
         };
         let (need, bounds) = match step {
             FetchStep::Done(result) => {

@@ -83,13 +83,10 @@ impl Shard {
                 FetchStep::Done(Err(self.way_back(tp, fetch)))
             }
             Some(step) => {
-                if let FetchStep::Done(Ok(fetched)) = &step {
-                    debug_assert!(
-                        fetched.diverging.is_none(),
-                        "only the leader makes a consumer truncate"
-                    );
-                    self.meters.fetched_near.add(fetched.bytes as u64);
-                }
+                debug_assert!(
+                    !matches!(&step, FetchStep::Done(Ok(fetched)) if fetched.diverging.is_some()),
+                    "only the leader makes a consumer truncate"
+                );
                 self.tell_leader(log, Readers::Served);
                 step
             }
