@@ -46,6 +46,7 @@ pub(crate) mod peers;
 pub(crate) mod provider;
 mod ready;
 pub(crate) mod recovery;
+pub(crate) mod seeds;
 mod share;
 mod signals;
 
@@ -83,6 +84,8 @@ pub(crate) struct ServeConfig {
     pub(crate) broker_id: Option<BrokerId>,
     /// The invitation to join with, if the directory is new.
     pub(crate) join: Option<Token>,
+    /// The brokers that a new directory joins without an invitation.
+    pub(crate) seeds: Option<seeds::Seeds>,
     /// The listener for other brokers.
     pub(crate) peer: PeerConfig,
     /// The Kafka listeners; at least one. The metadata holds the address of the first.
@@ -145,6 +148,7 @@ impl Default for ServeConfig {
             data_dir: PathBuf::from("rapidmq-data"),
             broker_id: None,
             join: None,
+            seeds: None,
             peer: PeerConfig::default(),
             listeners: Vec::new(),
             tls_files: Default::default(),
@@ -271,7 +275,10 @@ fn run(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Result<(), BootErr
         provider.start().map_err(system("thread for oauth.keys"))?;
     }
     let gateway = gateway::start(config)?;
-    let (directory, member) = membership::open(config, signals.asked())?;
+    let state = gateway
+        .as_ref()
+        .map_or_else(Arc::default, |one| Arc::clone(one.state()));
+    let (directory, member) = membership::open(config, &state, signals.asked())?;
     let (mut running, serving) = start(config, (&directory, member), gateway.as_ref(), &signals)?;
     if serving.peer.is_some() {
         if let Some(gateway) = &gateway {
@@ -403,7 +410,8 @@ fn start(
     let broker = Arc::new(broker_config(config, directory)?);
     let recovered = recover(config, directory, &state)?;
     state.begin("waits for the port of Kafka clients", 0);
-    let (listeners, all) = listeners::bind(config, &kafka_config(config, &broker), shards)?;
+    let (listeners, all) =
+        listeners::bind(config, &kafka_config(config, &broker), shards, &member)?;
     let (identity, peer) = (
         directory.identity(),
         member.as_ref().map(|(_, port)| port.bound),
@@ -527,7 +535,7 @@ fn endpoint(config: &ServeConfig, id: BrokerId, all: &[Bound]) -> BrokerEndpoint
 }
 
 fn binder(config: ServeConfig) -> control::BindFn {
-    Arc::new(move || peers::bind(&config, None).map_err(|error| error.to_string()))
+    Arc::new(move || peers::bind(&config, None, &[]).map_err(|error| error.to_string()))
 }
 
 /// A forgotten `-c` or an incomplete restore must not go unnoticed.

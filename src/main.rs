@@ -16,6 +16,9 @@ mod secrets;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    if let Some(code) = control::run_as_mdns_responder() {
+        return code;
+    }
     let code = cli::run(&cli::parse());
     logging::flush();
     code

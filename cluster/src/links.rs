@@ -185,6 +185,13 @@ impl Links {
         true
     }
 
+    /// A claim adds no broker, and displaces no address that a member has named.
+    pub(crate) fn handle_sighted(&mut self, broker: BrokerId, address: String) {
+        if let Some(peer) = self.peers.get_mut(&broker) {
+            peer.sighted = Some(address);
+        }
+    }
+
     pub(crate) fn handle_opened(&mut self, id: LinkId, (peer, is_dialed): (BrokerId, bool)) {
         if peer == self.own || self.links.len() >= LINKS_MAX {
             return self.out.push_back(Output::Close(id));

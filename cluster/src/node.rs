@@ -142,6 +142,7 @@ impl Node {
             Input::Applied(index) => self.cores.applied = self.cores.applied.max(index),
             Input::FirstUser(credentials) => self.boot.handle_first_user(credentials),
             Input::Listening(address) => self.links.hello.address = Some(address),
+            Input::Sighted(broker, address) => self.links.handle_sighted(broker, address),
             Input::Request { id, command } => self.propose(Asker::Shell(id), &command),
             Input::Opened {
                 link,

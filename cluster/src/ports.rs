@@ -103,6 +103,8 @@ pub enum Input {
     FirstUser(Vec<CredentialChange>),
     /// The peer listener is open at this advertised `host:port`.
     Listening(String),
+    /// Anybody on the network claims that this broker is at this `host:port`.
+    Sighted(BrokerId, String),
     /// A proposal of the shell. It gets exactly one [`Output::Answer`].
     Request {
         /// Returns in the answer.

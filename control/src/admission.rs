@@ -27,6 +27,7 @@ use self::invite::Inviter;
 use crate::keys::{self, KEY_FILE};
 use crate::links::{Links, Member};
 use crate::mailbox::Port;
+use crate::mdns::{Beacon, Task};
 use crate::settings::{ControlConfig, ControlError, PeerPort};
 use crate::worker::Worker;
 
@@ -49,6 +50,8 @@ pub(crate) struct Admission {
     links: Links,
     /// The key and the advertised address, once the peer listener is open.
     own: Option<(KeyFile, String)>,
+    port: Port,
+    beacon: Option<Beacon>,
     members: Vec<Member>,
     worker: Worker<(), Done>,
     /// First invitations that wait for the listener.
@@ -65,6 +68,8 @@ impl Admission {
             config,
             links: port.links().clone(),
             own: None,
+            port: port.clone(),
+            beacon: None,
             members: Vec::new(),
             worker: Worker::new("control-joins", (), port.clone()),
             inviters: Vec::new(),
@@ -87,6 +92,14 @@ impl Admission {
         let opened = self.links.open(peer.listener, credentials);
         opened.map_err(|error| ControlError::system("thread for links", error))?;
         tracing::info!(peer = %peer.bound, advertised = peer.advertised, "listening for other brokers");
+        if peer.has_mdns {
+            let task = Task {
+                cluster: name.cluster,
+                broker: Some(name.broker),
+                bound: peer.bound,
+            };
+            self.beacon = Beacon::start(task, self.port.clone());
+        }
         self.own = Some((file, peer.advertised));
         Ok(())
     }

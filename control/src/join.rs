@@ -34,6 +34,9 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// Time between two attempts.
 const PAUSE: Duration = Duration::from_millis(250);
 
+/// A member's answer, or why none came.
+type Outcome = Result<JoinAnswer, Rejection>;
+
 /// A broker that wants to join.
 #[derive(Debug)]
 pub struct Applicant<'a> {
@@ -68,34 +71,30 @@ impl Applicant<'_> {
             nonce: keys::random()?,
             protection: self.protection,
         };
-        match self.await_answer(request)? {
-            JoinAnswer::Admitted(seat, file) => {
-                keys::write_keys(
-                    self.data_dir,
-                    &KeyFile {
-                        port: self.port.bound.port(),
-                        ..file
-                    },
-                )?;
-                keys::write_pending(
-                    self.data_dir,
-                    &PendingJoin {
-                        claim,
-                        seat: Some(seat),
-                    },
-                )
-            }
-            JoinAnswer::Rejected(rejection) => {
-                if earlier.is_none() && !rejection.is_in_doubt {
-                    keys::remove_pending(self.data_dir)?;
+        let (rejection, error): (_, fn(Rejection) -> ControlError) =
+            match self.await_answer(request)? {
+                Ok(JoinAnswer::Admitted(seat, file)) => {
+                    keys::write_keys(
+                        self.data_dir,
+                        &KeyFile {
+                            port: self.port.bound.port(),
+                            ..file
+                        },
+                    )?;
+                    let seat = Some(seat);
+                    return keys::write_pending(self.data_dir, &PendingJoin { claim, seat });
                 }
-                Err(ControlError::Rejected(rejection))
-            }
+                Ok(JoinAnswer::Rejected(rejection)) => (rejection, ControlError::Rejected),
+                Err(silence) => (silence, ControlError::Unanswered),
+            };
+        if earlier.is_none() && !rejection.is_in_doubt {
+            keys::remove_pending(self.data_dir)?;
         }
+        Err(error(rejection))
     }
 
     /// Another thread asks, so that this one can answer the call back and notice a signal.
-    fn await_answer(&self, request: JoinRequest) -> Result<JoinAnswer, ControlError> {
+    fn await_answer(&self, request: JoinRequest) -> Result<Outcome, ControlError> {
         let system = |source| ControlError::system("thread for the join", source);
         self.port.listener.set_nonblocking(true).map_err(system)?;
         let (token, nonce) = (self.token.clone(), request.nonce);
@@ -132,22 +131,20 @@ pub fn finish_join(data_dir: &Path, seat: Seat, file: &KeyFile) -> Result<(), Co
     keys::remove_pending(data_dir)
 }
 
-fn insist(token: &Token, request: &JoinRequest, answers: &Sender<JoinAnswer>) {
+fn insist(token: &Token, request: &JoinRequest, answers: &Sender<Outcome>) {
     let deadline = after(PATIENCE);
     let mut addresses = token.addresses.clone();
     let mut is_in_doubt = false;
     let answer = loop {
-        let answer = connect(token, &addresses).and_then(|link| ask(link, request));
-        let rejection = match answer {
-            Ok(admitted @ JoinAnswer::Admitted(..)) => break admitted,
+        let mut answer = connect(token, &addresses).and_then(|link| ask(link, request));
+        let rejection = match &mut answer {
+            Ok(JoinAnswer::Admitted(..)) => break answer,
             Ok(JoinAnswer::Rejected(rejection)) | Err(rejection) => rejection,
         };
         is_in_doubt |= rejection.is_in_doubt;
         if !rejection.is_temporary || deadline.recv_timeout(PAUSE).is_ok() {
-            break JoinAnswer::Rejected(Rejection {
-                is_in_doubt,
-                ..rejection
-            });
+            rejection.is_in_doubt = is_in_doubt;
+            break answer;
         }
         // This broker may be cut off from the quorum while the next one is not.
         addresses.rotate_left(1);
@@ -174,7 +171,7 @@ fn connect(token: &Token, addresses: &[String]) -> Result<JoinLink, Rejection> {
     Err(Rejection::new(failures.join("; "), fix))
 }
 
-fn ask(mut link: JoinLink, request: &JoinRequest) -> Result<JoinAnswer, Rejection> {
+fn ask(mut link: JoinLink, request: &JoinRequest) -> Outcome {
     let lost = |why: String| {
         Rejection::new(
             format!("the cluster's answer did not arrive: {why}"),

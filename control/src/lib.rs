@@ -15,6 +15,7 @@ mod join;
 mod keys;
 pub mod links;
 mod mailbox;
+mod mdns;
 mod outbox;
 mod runtime;
 mod seed;
@@ -27,6 +28,7 @@ pub use handle::{ControlHandle, start};
 pub use join::{Applicant, finish_join};
 pub use keys::{JOIN_FILE, KEY_FILE, disk_id, read_keys, read_pending, write_keys};
 pub use mailbox::Port;
+pub use mdns::{run_as_mdns_responder, search};
 pub use seed::seed;
 pub use settings::{BindFn, ControlConfig, ControlError, FatalFn, FirstUserFn, ImageFn, PeerPort};
 

@@ -5,7 +5,9 @@
 //! Invariants: a report of progress is never lost: it is a number that only grows, not a message.
 //! Source: docs/design/runtime.md#threads.
 
+use std::collections::BTreeMap;
 use std::io;
+use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,7 +15,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use broker::peer::PeerCore;
 use broker::{ControlPort, CorePort, Proposal, Wish};
 use crossbeam_channel::{Receiver, SendError, Sender};
-use model::ids::{MetaIndex, ShardId};
+use model::ids::{BrokerId, MetaIndex, ShardId};
 use rustix::event::{EventfdFlags, eventfd};
 use rustix::io::{Errno, retry_on_intr};
 
@@ -28,6 +30,8 @@ pub(crate) enum Mail {
     Propose(Proposal),
     /// The data cores run; deltas go to them from now on.
     Attach(Vec<Arc<dyn CorePort>>),
+    /// mDNS names an address for each of these brokers. It comes twice a second at most.
+    Sighted(BTreeMap<BrokerId, SocketAddr>),
     /// Give up all leaderships; the data cores still run.
     HandOver,
     /// Stop.
@@ -83,7 +87,7 @@ pub(crate) fn mailbox(shards: u16) -> io::Result<(Port, Mailbox)> {
 }
 
 impl Port {
-    /// Sends one of the few messages of the main thread.
+    /// Sends one of the few messages of the main thread or of mDNS.
     pub(crate) fn send(&self, mail: Mail) {
         // An error means that the control core is gone.
         drop(self.sender.send(mail));

@@ -198,6 +198,11 @@ impl Service {
                 self.outbox.attach(cores);
                 self.feed(Input::Attached);
             }
+            Mail::Sighted(each) => {
+                for (broker, address) in each {
+                    self.feed(Input::Sighted(broker, address.to_string()));
+                }
+            }
             Mail::HandOver => self.feed(Input::Stop),
             Mail::Stop => {
                 // Without peers no new entries arrive, so the writes come to an end.

@@ -44,6 +44,8 @@ pub struct PeerPort {
     pub bound: SocketAddr,
     /// The `host:port` that other brokers are told to connect to.
     pub advertised: String,
+    /// Whether it is announced with mDNS.
+    pub has_mdns: bool,
 }
 
 /// Settings of the control core.
@@ -151,6 +153,9 @@ pub enum ControlError {
     /// The broker may not be a member of the cluster.
     #[error("{}", .0.why)]
     Rejected(Rejection),
+    /// No member of the cluster has answered a join.
+    #[error("{}", .0.why)]
+    Unanswered(Rejection),
     /// The operator asked for a stop before the broker served.
     #[error("the start was interrupted")]
     Interrupted,

@@ -23,6 +23,7 @@ pub mod kafka_request;
 pub mod kafka_stream;
 pub mod link_hello;
 pub mod login;
+pub mod mdns_packet;
 pub mod metadata_codec;
 pub mod peer_frame;
 pub mod principal_rules;

@@ -23,6 +23,7 @@ const TARGETS: &[Target] = &[
     ("group_members", rapidmq_fuzz::group_members::run),
     ("http_text", rapidmq_fuzz::http_text::run),
     ("joining", rapidmq_fuzz::joining::run),
+    ("mdns_packet", rapidmq_fuzz::mdns_packet::run),
     ("jwt", rapidmq_fuzz::jwt::run),
     ("kafka_request", rapidmq_fuzz::kafka_request::run),
     ("kafka_stream", rapidmq_fuzz::kafka_stream::run),

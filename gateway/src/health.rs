@@ -5,6 +5,8 @@
 //! Invariants: `live` fails only if a restart would help.
 //! Source: docs/design/gateway.md#health-and-alerts; Kubernetes' probes.
 
+pub mod member;
+
 use std::time::Duration;
 
 use api::access::{Operation, Resource};
@@ -57,10 +59,12 @@ fn all_ok(checks: &[Check]) -> bool {
 type Probe = fn(&Desk) -> Vec<Check>;
 
 /// The only paths besides the console's files that answer without a login.
-pub(crate) const PROBES: [(&str, Probe); 3] = [
+pub(crate) const PROBES: [(&str, Probe); 5] = [
+    ("/health/empty", |desk| member::empty(&desk.state)),
     ("/health/live", |desk| live(desk.meters(), &desk.limits)),
     ("/health/ready", |desk| ready(&desk.state, &desk.limits)),
     ("/health/startup", |desk| startup(&desk.state)),
+    ("/health/stop", |desk| member::stop(&desk.state)),
 ];
 
 /// The checks behind a path.
@@ -86,12 +90,13 @@ pub(crate) fn ready(state: &State, limits: &Limits) -> Vec<Check> {
     let cores = state
         .serving()
         .map_or(&[] as &[_], |serving| &serving.cores);
-    vec![
+    let own = [
         started(state),
         staying(state.phase()),
         turning(cores, limits.unfit),
         room(cores),
-    ]
+    ];
+    own.into_iter().chain(member::caught_up(state)).collect()
 }
 
 fn started(state: &State) -> Check {
@@ -186,9 +191,12 @@ pub(crate) fn answer(checks: &[Check], form: Form) -> Answer {
     answer.with_status(if all_ok(checks) { 200 } else { 503 })
 }
 
-/// The same for a client. One that may not describe the cluster gets the verdict alone.
+/// The same for a client. One that may not describe the cluster gets the verdict alone, unless the checks are public.
 pub(crate) fn shown(checks: &[Check], visitor: Option<&Visitor>, form: Form) -> Answer {
-    if visitor.is_some_and(|visitor| visitor.may(Operation::Describe, Resource::Cluster)) {
+    let is_public = checks.iter().all(|one| member::PUBLIC.contains(&one.name));
+    if is_public
+        || visitor.is_some_and(|visitor| visitor.may(Operation::Describe, Resource::Cluster))
+    {
         return answer(checks, form);
     }
     let is_ok = all_ok(checks);

@@ -5,6 +5,8 @@
 //! Invariants: the phase only moves forward.
 //! Source: docs/design/gateway.md#structure, docs/design/gateway.md#health-and-alerts.
 
+pub(crate) mod member;
+
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -14,6 +16,7 @@ use model::ids::BrokerId;
 use model::meter::table::CoreMeters;
 use tokio::sync::{Mutex, watch};
 
+use self::member::Memory;
 use crate::cores::Guest;
 
 /// The broker's phase.
@@ -62,6 +65,7 @@ pub struct State {
     serving: OnceLock<Serving>,
     catalogue: watch::Sender<Option<Arc<dyn Catalogue>>>,
     guest: Mutex<Option<Guest>>,
+    pub(crate) member: Memory,
 }
 
 impl std::fmt::Debug for State {
@@ -83,6 +87,7 @@ impl Default for State {
             serving: OnceLock::new(),
             catalogue: watch::Sender::new(None),
             guest: Mutex::new(None),
+            member: Memory::default(),
         }
     }
 }
@@ -98,6 +103,16 @@ impl State {
     /// One part of it is done.
     pub fn finish_part(&self) {
         self.steps_done.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// The broker has no data and waits for its seeds.
+    pub fn begin_empty(&self) {
+        self.member.is_empty.store(true, Ordering::SeqCst);
+    }
+
+    /// From now on it may get data.
+    pub fn end_empty(&self) {
+        self.member.is_empty.store(false, Ordering::SeqCst);
     }
 
     /// There is new metadata.

@@ -1,12 +1,12 @@
 //! The address that clients are told to connect to.
 //!
 //! Owns: detecting an address when none is configured.
-//! Never: resolves a name; asks a cloud for a listener that is configured or on loopback.
+//! Never: resolves a name other than a seed's; asks a cloud for a listener that is configured or on loopback.
 //! Invariants: a detected address is logged with the reason.
 //! Source: Kafka refuses to advertise 0.0.0.0 (`advertised.listeners`) and takes port 0 for the listener's port.
 
 use std::fs::read_to_string;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 
 use super::cloud::{self, CloudError};
 use crate::config::Endpoint;
@@ -18,6 +18,9 @@ const ANYWHERE: [IpAddr; 2] = [
     IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
 ];
 
+/// Seeds whose route is looked up. A name may cost the resolver's timeout.
+const SEEDS_MAX: usize = 3;
+
 /// The advertised address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Advertised {
@@ -27,6 +30,16 @@ pub(crate) struct Advertised {
     pub(crate) port: u16,
     /// Why this one, as the end of a sentence.
     pub(crate) why: String,
+}
+
+impl Advertised {
+    /// [`Self::why`] as a clause with a subject.
+    pub(crate) fn reason(&self) -> String {
+        match self.why.starts_with("route") {
+            true => format!("it is on the {}", self.why),
+            false => self.why.clone(),
+        }
+    }
 }
 
 impl std::fmt::Display for Advertised {
@@ -42,6 +55,7 @@ impl std::fmt::Display for Advertised {
 pub(crate) struct Advertiser {
     discovery: Discovery,
     from_cloud: Option<(IpAddr, String)>,
+    seeds: Vec<String>,
 }
 
 impl Advertiser {
@@ -49,7 +63,14 @@ impl Advertiser {
         Self {
             discovery,
             from_cloud: None,
+            seeds: Vec::new(),
         }
+    }
+
+    /// Prefers the network of these brokers to that of the default route.
+    pub(super) fn towards(self, seeds: &[String]) -> Self {
+        let seeds = seeds.iter().take(SEEDS_MAX).cloned().collect();
+        Self { seeds, ..self }
     }
 
     /// Host and port for the clients of the listener at `bound`.
@@ -80,12 +101,14 @@ impl Advertiser {
                 });
             }
         };
+        let found = Advertised { host, port, why };
         tracing::info!(
-            advertised = host,
-            why,
-            "the listener is open to other machines; clients are told this address, and kafka-advertise sets another"
+            advertised = found.host,
+            why = found.why,
+            "advertising {found}: {}; kafka-advertise sets another address",
+            found.why
         );
-        Ok(Advertised { host, port, why })
+        Ok(found)
     }
 
     pub(super) fn find_locally(&self, bound: IpAddr) -> (String, String) {
@@ -97,8 +120,20 @@ impl Advertiser {
                 name.to_owned(),
                 "it is this pod's DNS name in Kubernetes".to_owned(),
             ),
-            None => (own.to_string(), why.to_owned()),
+            None => self
+                .on_route_to_seed(bound)
+                .unwrap_or_else(|| (own.to_string(), why.to_owned())),
         }
+    }
+
+    fn on_route_to_seed(&self, bound: IpAddr) -> Option<(String, String)> {
+        self.seeds.iter().find_map(|seed| {
+            let all = seed.to_socket_addrs().ok()?.map(|one| one.ip());
+            let own = all
+                .filter(|ip| ip.is_ipv4() || bound.is_ipv6())
+                .find_map(source_towards)?;
+            Some((own.to_string(), format!("route to the seed {seed}")))
+        })
     }
 }
 

@@ -15,6 +15,7 @@ use shards::{Door, Listeners};
 use tls::Profile;
 
 use super::advertise::{Advertised, Advertiser};
+use super::membership::{Member, seeds_of};
 use super::{BootError, ServeConfig};
 use crate::config::Endpoint;
 
@@ -120,8 +121,10 @@ pub(super) fn bind(
     config: &ServeConfig,
     kafka: &KafkaConfig,
     cores: u16,
+    member: &Member,
 ) -> Result<Ports, BootError> {
-    let mut advertiser = Advertiser::new(config.discovery);
+    let seeds = member.as_ref().map(|(keys, _)| seeds_of(keys));
+    let mut advertiser = Advertiser::new(config.discovery).towards(&seeds.unwrap_or_default());
     let each = config.listeners.iter().cloned().map(|mut listener| {
         let sockets = Listeners::bind(listener.address, usize::from(cores))?;
         listener.address = sockets.address();

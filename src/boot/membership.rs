@@ -8,7 +8,8 @@
 use cluster::joining::{KeyFile, PendingJoin, Rejection, Token};
 use control::{Applicant, ControlError, KEY_FILE, PeerPort};
 use crossbeam_channel::Receiver;
-use model::ids::uuid_text;
+use gateway::State;
+use model::ids::{BrokerId, uuid_text};
 use model::time::words::date_text;
 use shards::Listeners;
 
@@ -26,6 +27,7 @@ const REJOIN: &str = "empty the directory, and start with --join and a new token
 /// The directory or the port cannot be used, or the cluster refuses this broker.
 pub(super) fn open(
     config: &ServeConfig,
+    state: &State,
     stop: &Receiver<()>,
 ) -> Result<(Directory, Member), BootError> {
     let data_dir = &config.data_dir;
@@ -42,7 +44,12 @@ pub(super) fn open(
                 "give an empty --data-dir to join that cluster, or leave --join and RAPIDMQ_JOIN out to serve this directory",
             ));
         }
-        (Some(token), None) if !is_admitted => Some(join(config, token, stop)?),
+        (Some(token), None) if !is_admitted => Some(join(config, (token, config.broker_id), stop)?),
+        (None, None) if !is_admitted && let Some(seeds) = &config.seeds => {
+            seeds.settle(config, (state, stop), |token, id| {
+                join(config, (token, Some(id)), stop)
+            })?
+        }
         _ => None,
     };
     let keys = control::read_keys(data_dir)?;
@@ -53,12 +60,62 @@ pub(super) fn open(
     Ok((directory, member))
 }
 
-fn join(config: &ServeConfig, token: &Token, stop: &Receiver<()>) -> Result<PeerPort, BootError> {
+/// The peer addresses of the other brokers at the time of the join.
+pub(super) fn seeds_of(keys: &KeyFile) -> Vec<String> {
+    keys.seeds
+        .iter()
+        .map(|(_, address)| address.clone())
+        .collect()
+}
+
+/// Asks the token's addresses, and if none answers, each member that mDNS finds.
+fn join(
+    config: &ServeConfig,
+    (token, id): (&Token, Option<BrokerId>),
+    stop: &Receiver<()>,
+) -> Result<PeerPort, BootError> {
+    let is_unanswered = |outcome: &Result<_, _>| {
+        matches!(
+            outcome,
+            Err(BootError::Control(ControlError::Unanswered(_)))
+        )
+    };
+    let mut outcome = apply(config, (token, id), stop);
+    let own = config.peer.address.ip();
+    if !is_unanswered(&outcome) || !config.peer.has_mdns || own.to_canonical().is_loopback() {
+        return outcome;
+    }
+    for address in control::search(token, own, stop)? {
+        let addresses = vec![address];
+        outcome = apply(
+            config,
+            (
+                &Token {
+                    addresses,
+                    ..token.clone()
+                },
+                id,
+            ),
+            stop,
+        );
+        // An impostor can relay a member's handshake and then fall silent.
+        if !is_unanswered(&outcome) {
+            break;
+        }
+    }
+    outcome
+}
+
+fn apply(
+    config: &ServeConfig,
+    (token, id): (&Token, Option<BrokerId>),
+    stop: &Receiver<()>,
+) -> Result<PeerPort, BootError> {
     // A broker that cannot have its ports must not become a member.
     for listener in &config.listeners {
         drop(Listeners::bind(listener.address, 1)?);
     }
-    let port = peers::bind(config, None).map_err(BootError::Peer)?;
+    let port = peers::bind(config, None, &token.addresses).map_err(BootError::Peer)?;
     tracing::info!(
         cluster = uuid_text(&token.cluster),
         brokers = token.addresses.join(" "),
@@ -68,7 +125,7 @@ fn join(config: &ServeConfig, token: &Token, stop: &Receiver<()>) -> Result<Peer
     let applicant = Applicant {
         data_dir: &config.data_dir,
         token,
-        broker: config.broker_id,
+        broker: id,
         port: &port,
         protection: peers::protection(config),
         stop,
@@ -138,7 +195,10 @@ fn resume(
         ));
     }
     let port = port
-        .map_or_else(|| peers::bind(config, Some(keys.port)), Ok)
+        .map_or_else(
+            || peers::bind(config, Some(keys.port), &seeds_of(&keys)),
+            Ok,
+        )
         .map_err(BootError::Peer)?;
     if (keys.has_logins, keys.port) != (has_logins, port.bound.port()) {
         (keys.has_logins, keys.port) = (has_logins, port.bound.port());

@@ -5,7 +5,7 @@
 //! Invariants: a broker that has neither invited nor joined binds no peer port.
 //! Source: docs/cluster.md#addresses.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::{IpAddr, SocketAddr, TcpListener};
 
 use api::access::ANONYMOUS;
 use cluster::joining::Protection;
@@ -29,6 +29,8 @@ pub(crate) struct PeerConfig {
     pub(crate) is_port_chosen: bool,
     /// The advertised address; an address of the listener if `None`.
     pub(crate) advertise: Option<Endpoint>,
+    /// `peer-mdns`.
+    pub(crate) has_mdns: bool,
     /// `peer-allow-open`: a member may start without the logins that it required before.
     pub(crate) allows_open: bool,
 }
@@ -39,16 +41,21 @@ impl Default for PeerConfig {
             address: SocketAddr::from(([127, 0, 0, 1], PORT)),
             is_port_chosen: false,
             advertise: None,
+            has_mdns: true,
             allows_open: false,
         }
     }
 }
 
-/// Binds the peer port. Unless one was chosen, it first tries the `last` one.
+/// Binds the peer port. Unless one was chosen, it first tries the `last` one. `seeds` are the peer addresses of other brokers.
 ///
 /// # Errors
 /// The address cannot be had.
-pub(super) fn bind(config: &ServeConfig, last: Option<u16>) -> Result<PeerPort, ListenError> {
+pub(super) fn bind(
+    config: &ServeConfig,
+    last: Option<u16>,
+    seeds: &[String],
+) -> Result<PeerPort, ListenError> {
     let address = config.peer.address;
     let refused = |source| ListenError { address, source };
     let again = last
@@ -58,22 +65,39 @@ pub(super) fn bind(config: &ServeConfig, last: Option<u16>) -> Result<PeerPort, 
         .map_or_else(|| TcpListener::bind(address), Ok)
         .map_err(refused)?;
     let bound = listener.local_addr().map_err(refused)?;
-    let advertise = config.peer.advertise.clone().unwrap_or_else(|| Endpoint {
-        host: match bound.ip().is_unspecified() {
-            true => Advertiser::new(config.discovery).find_locally(bound.ip()).0,
-            false => bound.ip().to_canonical().to_string(),
-        },
-        port: None,
-    });
-    let port = advertise
-        .port
-        .filter(|port| *port != 0)
-        .or(Some(bound.port()));
+    let (host, why) = host(config, bound.ip(), seeds);
+    let port = config.peer.advertise.as_ref().and_then(|given| given.port);
+    let port = port.filter(|port| *port != 0).or(Some(bound.port()));
+    let advertised = Endpoint { host, port }.to_string();
+    if let Some(why) = why {
+        tracing::info!(
+            "advertising {advertised} to other brokers: {why}; peer-advertise sets another address"
+        );
+    }
     Ok(PeerPort {
         listener,
         bound,
-        advertised: Endpoint { port, ..advertise }.to_string(),
+        advertised,
+        has_mdns: config.peer.has_mdns,
     })
+}
+
+/// The host that other brokers are told, and the reason if it had to be found.
+pub(super) fn host(
+    config: &ServeConfig,
+    bound: IpAddr,
+    seeds: &[String],
+) -> (String, Option<String>) {
+    match &config.peer.advertise {
+        Some(given) => (given.host.clone(), None),
+        None if bound.is_unspecified() => {
+            let (host, why) = Advertiser::new(config.discovery)
+                .towards(seeds)
+                .find_locally(bound);
+            (host, Some(why))
+        }
+        None => (bound.to_canonical().to_string(), None),
+    }
 }
 
 pub(super) fn protection(config: &ServeConfig) -> Protection {

@@ -5,6 +5,7 @@
 //! Invariants: each verb works on any broker of the cluster.
 //! Source: ADR-0038.
 
+mod before_stop;
 mod elect;
 mod invite;
 mod may_stop;

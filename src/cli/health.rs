@@ -9,8 +9,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use clap::Args;
-use ureq::Agent;
-use ureq::http::StatusCode;
+use serde_json::Value;
+use ureq::http::{Response, StatusCode};
+use ureq::{Agent, Body};
 
 use super::output;
 use crate::config::{Endpoint, is_off};
@@ -39,17 +40,7 @@ pub(crate) struct Health {
 /// The address is invalid, or the broker does not answer or is not ready.
 pub(crate) fn run(args: &Health) -> Result<(), Failure> {
     let address = address(&args.http_listen)?;
-    let config = Agent::config_builder()
-        .proxy(None)
-        .max_redirects(0)
-        .http_status_as_error(false)
-        .timeout_global(Some(TIMEOUT));
-    let request = Agent::from(config.build()).get(format!("http://{address}/health/ready"));
-    let mut answer = request.call().map_err(|error| {
-        Failure::new(Kind::Unavailable, format!("no broker answers at {address}"))
-            .why(error.to_string())
-            .fix("start the broker, or name its HTTP address with --http-listen or RAPIDMQ_HTTP_LISTEN")
-    })?;
+    let mut answer = ask(&address, "health/ready", "*/*")?;
     let status = answer.status();
     if status == StatusCode::OK {
         return output::line("ready");
@@ -68,6 +59,40 @@ pub(crate) fn run(args: &Health) -> Result<(), Failure> {
         reason.unwrap_or_default().trim().escape_debug()
     ))
     .fix("wait if the broker is starting; otherwise its log names the cause"))
+}
+
+/// The checks of a probe that shows them without a login.
+///
+/// # Errors
+/// The address is invalid, or no broker answers with checks.
+pub(crate) fn checks(listen: &str, path: &str) -> Result<Vec<Value>, Failure> {
+    let mut answer = ask(&address(listen)?, path, "application/json")?;
+    let text = answer
+        .body_mut()
+        .with_config()
+        .limit(REASON_BYTES_MAX)
+        .read_to_string();
+    let shown: Value = serde_json::from_str(&text.unwrap_or_default()).unwrap_or_default();
+    shown["checks"].as_array().cloned().ok_or_else(|| {
+        Failure::new(
+            Kind::Failed,
+            format!("{listen} answered {} to /{path}", answer.status()),
+        )
+    })
+}
+
+fn ask(address: &Endpoint, path: &str, accept: &str) -> Result<Response<Body>, Failure> {
+    let config = Agent::config_builder()
+        .proxy(None)
+        .max_redirects(0)
+        .http_status_as_error(false)
+        .timeout_global(Some(TIMEOUT));
+    let request = Agent::from(config.build()).get(format!("http://{address}/{path}"));
+    request.header("accept", accept).call().map_err(|error| {
+        Failure::new(Kind::Unavailable, format!("no broker answers at {address}"))
+            .why(error.to_string())
+            .fix("start the broker, or name its HTTP address with --http-listen or RAPIDMQ_HTTP_LISTEN")
+    })
 }
 
 /// The address at which this machine reaches a listener.

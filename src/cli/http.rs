@@ -56,6 +56,23 @@ pub(crate) struct Http {
 }
 
 impl Asked {
+    /// The broker at `address`, with the credentials of the environment.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub(crate) fn at(address: &str) -> Result<Http, Failure> {
+        let command = Self::augment_args(clap::Command::new("rapidmq"));
+        let given = command.try_get_matches_from(["rapidmq", &format!("--http={address}")]);
+        let asked = given.and_then(|given| clap::FromArgMatches::from_arg_matches(&given));
+        let asked: Self = asked.map_err(|error| Failure::new(Kind::Usage, error.to_string()))?;
+        asked.open()
+    }
+
+    /// The value of `--http`.
+    pub(crate) fn address(&self) -> Option<&str> {
+        self.http.as_deref()
+    }
+
     /// # Errors
     /// There is no such context, or the credentials cannot be used.
     pub(crate) fn open(&self) -> Result<Http, Failure> {
@@ -195,6 +212,41 @@ impl Http {
                 .header("content-type", "application/json")
                 .send(body.to_string()),
         )
+    }
+
+    /// As [`Self::post`], from one broker to another: with a shorter timeout, and without a proxy.
+    ///
+    /// # Errors
+    /// As [`Self::get`].
+    pub(crate) fn post_within(
+        &self,
+        path: &str,
+        body: &Value,
+        timeout: Duration,
+    ) -> Result<Value, Failure> {
+        let request = self.logged_in(self.agent.post(self.url(path))).config();
+        let request = request.proxy(None).timeout_global(Some(timeout)).build();
+        self.read(
+            request
+                .header("content-type", "application/json")
+                .send(body.to_string()),
+        )
+    }
+
+    /// The status and the answer of a health probe. It sends no password.
+    ///
+    /// # Errors
+    /// The broker cannot be reached.
+    pub(crate) fn probe(&self, path: &str, timeout: Duration) -> Result<(u16, Value), Failure> {
+        let request = self.agent.get(self.url(path)).config().max_redirects(0);
+        let request = request.proxy(None).timeout_global(Some(timeout)).build();
+        let answer = request.header("accept", "application/json").call();
+        let mut answer = answer.map_err(|error| self.unreachable(&error))?;
+        let text = answer.body_mut().read_to_string().unwrap_or_default();
+        Ok((
+            answer.status().as_u16(),
+            serde_json::from_str(&text).unwrap_or_default(),
+        ))
     }
 
     /// Deletes what is at a path.

@@ -11,6 +11,7 @@ mod http;
 mod listeners;
 mod logins;
 mod peers;
+mod seeds;
 #[cfg(test)]
 mod tests;
 
@@ -277,6 +278,7 @@ fn serve_config(settings: &Settings) -> Result<ServeConfig, Failure> {
         broker_id: (settings.origin("broker-id") != Origin::Default)
             .then(|| BrokerId::new(settings.small("broker-id"))),
         peer: peers::config(settings, &listeners)?,
+        seeds: seeds::config(settings)?,
         login: listeners.iter().any(|one| one.login.has_sasl()),
         http: http::config(settings)?,
         discovery: discovery(settings)?,

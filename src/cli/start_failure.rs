@@ -40,10 +40,12 @@ const DOCTOR: Remedy = (
 /// The failure to show for `error`, which a start in `data_dir` ended with.
 pub(super) fn of(error: &BootError, data_dir: &Path) -> Failure {
     let (kind, fix) = match error {
-        BootError::Control(ControlError::Rejected(rejection)) if rejection.is_temporary => {
-            (Kind::Unavailable, &*rejection.fix)
-        }
-        BootError::Control(ControlError::Rejected(rejection)) => (Kind::Failed, &*rejection.fix),
+        BootError::Control(
+            ControlError::Rejected(rejection) | ControlError::Unanswered(rejection),
+        ) if rejection.is_temporary => (Kind::Unavailable, &*rejection.fix),
+        BootError::Control(
+            ControlError::Rejected(rejection) | ControlError::Unanswered(rejection),
+        ) => (Kind::Failed, &*rejection.fix),
         _ => remedy(error),
     };
     let what = match error {
@@ -203,6 +205,7 @@ fn metadata(cause: &ControlError) -> Remedy {
         ControlError::Io { .. }
         | ControlError::System { .. }
         | ControlError::Rejected(_)
+        | ControlError::Unanswered(_)
         | ControlError::Interrupted
         | ControlError::Refused { .. }
         | ControlError::Ended => DOCTOR,

@@ -58,7 +58,7 @@ impl Welcome<'_> {
             ),
             format!("listens on   {kafka}"),
             format!("clients use  {advertised}"),
-            format!("             because {}", advertised.why),
+            format!("             because {}", advertised.reason()),
             format!("in a browser {http}"),
             format!("data         {}{}", self.data.display(), self.fate()),
             format!("durability   {}", self.durability()),

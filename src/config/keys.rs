@@ -99,12 +99,28 @@ pub(crate) const KEYS: &[Key] = &[
         "Let a member of a cluster start without logins although it required them before. This opens the cluster's data.",
     ),
     key(
+        "peer-mdns",
+        ValueKind::Switch,
+        "true",
+        None,
+        "Announce the peer listener on the local network, and look there for brokers whose addresses do not answer. A broker on \
+         loopback, or one that has neither invited nor joined, announces nothing.",
+    ),
+    key(
+        "seeds",
+        ValueKind::Text,
+        "",
+        None,
+        "HTTP addresses of all brokers, comma separated and in the order of their ids. A broker without data then gets its own \
+         token and joins. The first one founds the cluster, but only if all others are empty too.",
+    ),
+    key(
         "advertise.source",
         ValueKind::Word(SOURCES),
         "auto",
         None,
-        "Where the advertised address comes from if none is set. `route` is the address on the default route. `auto` is the \
-         same, or the pod's DNS name in Kubernetes. `aws`, `azure` and `google` ask that cloud's metadata service.",
+        "Where the advertised address comes from if none is set. `route` is the address on the route to the seed, or on the default \
+         route. `auto` is the same, or the pod's DNS name in Kubernetes. `aws`, `azure` and `google` ask that cloud's metadata service.",
     ),
     key(
         "advertise.public",

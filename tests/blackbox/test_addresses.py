@@ -28,17 +28,17 @@ def test_a_listener_on_every_interface_is_told_as_an_address_that_can_be_reached
     every = ["--kafka-listen", "0.0.0.0:9092", "--insecure"]
     address, broker = told(tmp_path, network, *every)
     assert address == "127.0.0.1:9092"
-    assert broker.said("the listener is open")[0]["why"] == "this machine has no other address"
+    assert broker.said(f"advertising {address}: ")[0]["why"] == "this machine has no other address"
     network.add_interface("lan", "10.7.0.5/24")
     address, broker = told(tmp_path, network, *every)
     assert address == "10.7.0.5:9092"
-    assert "first network" in broker.said("the listener is open")[0]["why"]
+    assert "first network" in broker.said(f"advertising {address}: ")[0]["why"]
     network.add_interface("wan", "10.8.0.5/24")
     network.ip("route", "add", "default", "via", "10.8.0.1")
     for listen in ("0.0.0.0:9092", "[::]:9092", "PLAINTEXT://:9092"):
         address, broker = told(tmp_path, network, "--kafka-listen", listen, "--insecure")
         assert address == "10.8.0.5:9092"
-        assert "default route" in broker.said("the listener is open")[0]["why"]
+        assert "default route" in broker.said(f"advertising {address}: ")[0]["why"]
 
 
 def test_what_is_configured_is_told_as_it_is_written(tmp_path, network):

@@ -21,6 +21,8 @@ pub(super) struct Peer {
     pub(super) registered_address: Option<String>,
     /// An address from a seed list or from another peer.
     pub(super) hint: Option<String>,
+    /// An address from mDNS. It serves for one dial, so a false one delays the others only while it is repeated.
+    pub(super) sighted: Option<String>,
     pub(super) dial_at: Option<Instant>,
     /// Whether the last dial went to `address`. A refusal elsewhere says nothing about the process.
     pub(super) is_dial_trusted: bool,
@@ -40,15 +42,14 @@ impl Peer {
         if self.link.is_some() || self.dial_at.is_some_and(|due| now < due) {
             return None;
         }
-        let known: Vec<&String> = [&self.address, &self.registered_address, &self.hint]
-            .into_iter()
-            .flatten()
-            .collect();
-        let address = *known.get(usize::from(self.dials).checked_rem(known.len())?)?;
-        self.is_dial_trusted = self.address.as_ref() == Some(address);
+        let named = [&self.address, &self.registered_address, &self.hint];
+        let known = Vec::from_iter(named.into_iter().chain([&self.sighted]).flatten());
+        let address = (*known.get(usize::from(self.dials).checked_rem(known.len())?)?).clone();
+        self.sighted.take_if(|sighted| *sighted == address);
+        self.is_dial_trusted = self.address.as_ref() == Some(&address);
         self.dials = self.dials.wrapping_add(1);
         self.dial_at = Some(now.after(DIAL_WAIT_MAX));
-        Some(address.clone())
+        Some(address)
     }
 
     pub(super) fn back_off(&mut self, now: Instant) {

@@ -2,12 +2,14 @@
 //!
 //! Owns: how the answer is shown.
 //! Never: stops a broker.
-//! Invariants: the exit code is 0 only if the stop interrupts nothing.
+//! Invariants: without `--before-stop`, the exit code is 0 only if the stop interrupts nothing.
 //! Source: docs/moving.md#before-a-stop.
+
+use std::path::PathBuf;
 
 use clap::Args;
 
-use super::plan;
+use super::{before_stop, plan};
 use crate::cli::http::Asked;
 use crate::cli::output::{self, Format};
 use crate::failure::{Failure, Kind};
@@ -16,11 +18,20 @@ use crate::failure::{Failure, Kind};
 pub(crate) struct MayStop {
     /// The id of the broker; by default the one that answers.
     broker: Option<u32>,
+    /// For systemd and Kubernetes: wait at most this long until the local broker may stop, then exit with 0. It needs no login.
+    #[arg(long, value_name = "DURATION", conflicts_with = "broker")]
+    before_stop: Option<String>,
+    /// The broker's configuration file, which names its HTTP port.
+    #[arg(short, long, value_name = "FILE", requires = "before_stop")]
+    config: Option<PathBuf>,
     #[command(flatten)]
     asked: Asked,
 }
 
 pub(super) fn run(args: &MayStop) -> Result<(), Failure> {
+    if let Some(limit) = &args.before_stop {
+        return before_stop::run(limit, args.asked.address(), args.config.as_deref());
+    }
     let query = args
         .broker
         .map(|id| format!("?broker={id}"))

@@ -50,6 +50,7 @@ pub(super) fn config(settings: &Settings, listeners: &[Listener]) -> Result<Peer
         // As for clients, a host name is advertised unresolved.
         advertise: given("peer-advertise")?
             .or(listen.filter(|listen| !listen.host.is_empty() && listen.ip().is_none())),
+        has_mdns: settings.is_on("peer-mdns"),
         allows_open: settings.is_on("peer-allow-open"),
     })
 }

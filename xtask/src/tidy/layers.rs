@@ -57,6 +57,7 @@ const ARROWS: &[(&str, &str, &[&str])] = &[
 const QUARANTINED: &[(&str, &[&str])] = &[
     ("io-uring", &["shards", "rapidmq-perf"]),
     ("glommio", &["control"]),
+    ("mdns-sd", &["control", "rapidmq-fuzz"]),
     ("raft", &["raft-host"]),
     ("tokio", &["gateway"]),
     ("tokio-rustls", &["gateway"]),

@@ -1,0 +1,9 @@
+//! Fuzz target: mDNS packets.
+//!
+//! Owns: the entry point for libFuzzer.
+//! Never: more than a call; the body is `rapidmq_fuzz::mdns_packet`, which a test replays too.
+//! Invariants: see the body.
+//! Source: docs/design/testing.md#fuzzing.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| rapidmq_fuzz::mdns_packet::run(data));
