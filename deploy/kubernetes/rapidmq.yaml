@@ -11,16 +11,18 @@ metadata:
     app.kubernetes.io/instance: "rapidmq"
 data:
   rapidmq.toml: |
-    "http.hosts" = "rapidmq,rapidmq.rapidmq,rapidmq.rapidmq.svc,rapidmq.rapidmq.svc.cluster.local"
+    "http.hosts" = "rapidmq,rapidmq.rapidmq,rapidmq.rapidmq.svc,rapidmq.rapidmq.svc.cluster.local,rapidmq-0.rapidmq-headless.rapidmq.svc.cluster.local"
     "login" = true
     "login.admin-password-file" = "/etc/rapidmq/admin/password"
+    "peer-mdns" = false
+    "seeds" = "rapidmq-0.rapidmq-headless.rapidmq.svc.cluster.local"
     "tls.certificate" = "/etc/rapidmq/tls/tls.crt"
     "tls.key" = "/etc/rapidmq/tls/tls.key"
 
 ---
 # Source: rapidmq/templates/services.yaml
 # A broker with a full disk is not ready, but consumers and administrators still need it.
-# There is no other broker to send them to, so every service publishes it regardless.
+# So a service hides it only if there are other brokers to send them to.
 apiVersion: v1
 kind: Service
 metadata:
@@ -39,7 +41,7 @@ spec:
     - { name: console, port: 9494, targetPort: console }
 ---
 # Source: rapidmq/templates/services.yaml
-# Gives the pod the DNS name that it advertises.
+# Gives each pod the DNS name that it advertises. The brokers need these names before they are ready, and while they stop.
 apiVersion: v1
 kind: Service
 metadata:
@@ -56,6 +58,7 @@ spec:
     app.kubernetes.io/instance: "rapidmq"
   ports:
     - { name: kafka, port: 9092, targetPort: kafka }
+    - { name: peer, port: 9393, targetPort: peer }
 
 ---
 # Source: rapidmq/templates/statefulset.yaml
@@ -68,10 +71,10 @@ metadata:
     app.kubernetes.io/name: rapidmq
     app.kubernetes.io/instance: "rapidmq"
 spec:
-  # Do not scale this: a second pod would be an unrelated broker behind the same service.
+  # Scale with the chart's value, which also lists the seeds. A pod that is not among them does not start.
   replicas: 1
   serviceName: rapidmq-headless
-  # With OrderedReady, a pod that fails on a bad value would block the update that corrects it.
+  # No pod of a cluster gets ready alone. With OrderedReady, a bad value would also block the update that corrects it.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -83,7 +86,7 @@ spec:
         app.kubernetes.io/instance: rapidmq
         app.kubernetes.io/name: rapidmq
       annotations:
-        checksum/config: ab6d1e66108d3a0c165a4ee895c94de7b9cf66c2b878ccab807fb67e438e1790
+        checksum/config: 5f5b03c54a952b300261b2f78c2860295130c7ecd950c22a96e0b8b322bc4a91
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -106,15 +109,18 @@ spec:
             - --data-dir=/var/lib/rapidmq/rapidmq-data
             - --kafka-listen=0.0.0.0:9092
             - --http-listen=0.0.0.0:9494
+            - --peer-advertise=$(POD_NAME).rapidmq-headless.rapidmq.svc.cluster.local
           env:
-            # For client commands under `kubectl exec`.
-            - { name: RAPIDMQ_BOOTSTRAP, value: "rapidmq-0.rapidmq-headless.rapidmq.svc.cluster.local:9092" }
+            - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            # For client commands under `kubectl exec`. A new pod asks the seeds for its token with the same login.
+            - { name: RAPIDMQ_BOOTSTRAP, value: "$(POD_NAME).rapidmq-headless.rapidmq.svc.cluster.local:9092" }
             - { name: RAPIDMQ_HTTP, value: "127.0.0.1:9494" }
             - { name: RAPIDMQ_AUTHORITY, value: /etc/rapidmq/tls/ca.crt }
             - { name: RAPIDMQ_USER, value: admin }
             - { name: RAPIDMQ_PASSWORD_FILE, value: /etc/rapidmq/admin/password }
           ports:
             - { name: kafka, containerPort: 9092 }
+            - { name: peer, containerPort: 9393 }
             - { name: console, containerPort: 9494 }
           # Recovery after a crash may take up to 30 minutes.
           startupProbe:

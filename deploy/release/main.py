@@ -98,7 +98,7 @@ def make(release, key, given, work):
         packages.rpm(release, target, files, work / target.cpu, output)
         components += image.build(release, target, files, work / target.cpu, output)
         Path(f"{stripped}.image.cdx.json").write_text(sbom.document(release, Path(f"{stripped}.image.tar"), "container", components))
-    for name in ("compose.yaml", "seccomp.json"):
+    for name in ("compose.yaml", "compose.cluster.yaml", "seccomp.json"):
         shutil.copyfile(ROOT / "deploy/container" / name, output / name)
     (output / "RELEASE-NOTES.md").write_text(release.notes)
     signature.sign(release, key, output)

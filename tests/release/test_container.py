@@ -166,3 +166,12 @@ def test_compose_replaces_the_broker_under_load(docker):
     with under_load(docker):
         docker.sh(*documented("upgrade.md"))
     assert docker.sh("docker ps --quiet") != before
+
+
+def test_compose_forms_a_cluster_rolls_it_and_replaces_a_volume(docker):
+    begin, roll = documented("container.md")
+    said = docker.sh(begin + roll)
+    assert "it works" in said.splitlines() and said.count("the broker may stop") == 3
+    compose = "docker compose -f compose.cluster.yaml"
+    docker.sh(f"{compose} down; docker volume rm rapidmq-cluster_data1; {compose} up --detach --wait")
+    assert docker.sh("timeout 60 docker run --rm --network host rapidmq consume hello -o start -n 1 -b localhost:9092") == "it works"

@@ -131,6 +131,17 @@ def test_the_watchdog_is_fed_and_restarts_a_frozen_broker(serving):
     assert serving.sh(READ) == "kept"
 
 
+def test_the_service_asks_before_it_stops_and_announces_a_member(serving):
+    serving.sh("systemctl restart rapidmq")
+    assert "the stop goes on, although" in serving.journal()
+    serving.sh(f"""ip link add lan type veth peer name far; ip address add 10.9.0.1/24 dev lan; ip link set lan up; ip link set far up
+        echo 'peer-listen = "0.0.0.0:9393"' >>{CONFIGURATION}; systemctl restart rapidmq; rapidmq cluster invite""")
+    # The helper joins the group only if the unit lets it list the interfaces.
+    serving.wait("ip maddress show dev lan | grep 224.0.0.251")
+    serving.sh("systemctl stop rapidmq")
+    assert serving.service("Result") == "success"
+
+
 def test_the_wizard_secures_the_service(serving):
     serving.sh(*documented("install.md"))
     assert "401" in serving.sh("curl -sSf localhost:9494/v1/topics", fails=True)

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: rapidmq
-description: A Kafka-compatible message broker, on one node
+description: A Kafka-compatible message broker, alone or as a cluster
 type: application
 version: 0.1.0
 appVersion: "0.1.0"

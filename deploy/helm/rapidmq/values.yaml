@@ -7,15 +7,22 @@ image:
   # Names of secrets.
   pullSecrets: []
 
+# 1, or 3 to 9 for a cluster. A release with one broker can grow, and keeps its data.
+replicas: 1
+
+# How long a pod of a cluster may put off its stop until the other brokers can do without it.
+stopWaitSeconds: 120
+
 security:
   # password: TLS and SCRAM. certificate: TLS and client certificates. insecure: no TLS and no login.
   mode: password
   # Secret with tls.crt, tls.key and ca.crt. The chart generates one if this is empty.
   tlsSecret: ""
   # Secret whose key `password` is the password of `admin`. The chart generates one if this is empty.
+  # A cluster in the mode certificate needs one whose key `tls-combined.pem` has an administrator's certificate and key.
   adminSecret: ""
 
-# Keys of docs/configuration.md, dotted or nested. A change restarts the pod.
+# Keys of docs/configuration.md, dotted or nested. A change restarts the pods.
 config: {}
 
 # Kubernetes does not let an upgrade change these.
@@ -38,9 +45,10 @@ clusterDomain: cluster.local
 # A second listener and service, for clients outside the cluster.
 external:
   # The name or IPv4 address that these clients use. There is no such listener if it is empty.
+  # In a cluster with load balancers, each pod has one of its own, under the name POD.HOST.
   host: ""
   type: LoadBalancer
-  # With NodePort this is the node port, usually from 30000 to 32767.
+  # With NodePort this is the node port, usually from 30000 to 32767. In a cluster it ends in 0, and pod N has this port plus N.
   port: 9094
   sourceRanges: []
   annotations: {}
@@ -69,6 +77,7 @@ podSecurityContext:
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
+# In a cluster, the pods prefer different nodes if this is empty.
 affinity: {}
 tolerations: []
 priorityClassName: ""

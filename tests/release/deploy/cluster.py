@@ -39,7 +39,7 @@ def control_plane(home):
         (home / name).write_text(json.dumps(yaml.safe_load(text)))
     tool(home, "openssl", "genrsa", "-out", "api.key")
     with contextlib.ExitStack() as stack:
-        stack.callback(shutil.rmtree, home / "data-rapidmq-0", ignore_errors=True)
+        stack.callback(lambda: [shutil.rmtree(volume) for volume in home.glob("data-rapidmq-*")])
         cluster = Cluster(home, stack)
         cluster.spawn("etcd")
         cluster.spawn(API_SERVER)

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -28,8 +29,14 @@ def bind(source, destination, mode="ro"):
     return {"type": "bind", "source": os.path.abspath(source), "destination": destination, "options": ["bind", mode]}
 
 
+def expand(text, variables):
+    return re.sub(r"\$\((\w+)\)", lambda found: variables[found[1]], text)
+
+
 class Pod:
-    def __init__(self, cluster, pod):
+    def __init__(self, cluster, pod, place=None):
+        """`place` is a network of its own and the address in it."""
+        self.network, self.address = place or (cluster.network, POD_IP)
         self.cluster, self.spec, self.metadata = cluster, pod["spec"], pod["metadata"]
         [self.container] = self.spec["containers"]
         self.ports = {port["name"]: port["containerPort"] for port in self.container["ports"]}
@@ -37,22 +44,33 @@ class Pod:
         self.folder = Path(tempfile.mkdtemp(dir=cluster.home))
         self.runc, self.id = ["runc", "--root", str(self.folder / "state")], f"rapidmq-test-{uuid.uuid4().hex}"
         (self.folder / "root").mkdir()
-        (self.folder / "hosts").write_text(
-            f"# Kubernetes-managed hosts file.\n127.0.0.1\tlocalhost\n{POD_IP}\t{self.host}\t{self.spec['hostname']}\n")
+        self.resolve([self])
         (self.folder / "config.json").write_text(json.dumps(self._bundle()))
         with open(self.folder / "log", "w") as log:
             self.process = subprocess.Popen([*self.runc, "run", self.id], cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
+    def resolve(self, pods):
+        """The hosts file stands in for the DNS of the headless service."""
+        lines = "".join(f"{pod.address}\t{pod.host}\t{pod.spec['hostname']}\n" for pod in pods)
+        (self.folder / "hosts").write_text(f"# Kubernetes-managed hosts file.\n127.0.0.1\tlocalhost\n{lines}")
+
+    def _variables(self):
+        fields = {"metadata.name": self.metadata["name"]} | {f"metadata.labels['{key}']": value for key, value in self.metadata["labels"].items()}
+        variables = {}
+        for one in self.container["env"]:
+            variables[one["name"]] = expand(one["value"], variables) if "value" in one else fields.get(one["valueFrom"]["fieldRef"]["fieldPath"], "")
+        return variables
+
     def _bundle(self):
         security = self.spec["securityContext"] | self.container["securityContext"]
         limits, volumes = self.container["resources"]["limits"], self.project_volumes() | self._claim_volumes()
-        variables = [f"{one['name']}={one['value']}" for one in self.container["env"]]
+        variables = self._variables()
         return {
             "ociVersion": "1.0.2",
             "root": {"path": "root", "readonly": security["readOnlyRootFilesystem"]},
             "process": {
-                "args": ["/usr/bin/rapidmq", *self.container["args"]], "cwd": "/var/lib/rapidmq",
-                "env": [*IMAGE_ENVIRONMENT, *self._service_links(), *variables],
+                "args": ["/usr/bin/rapidmq", *(expand(one, variables) for one in self.container["args"])], "cwd": "/var/lib/rapidmq",
+                "env": [*IMAGE_ENVIRONMENT, *self._service_links(), *(f"{name}={value}" for name, value in variables.items())],
                 "user": {"uid": security["runAsUser"], "gid": security["runAsGroup"], "additionalGids": [security["fsGroup"]]},
                 "capabilities": {}, "noNewPrivileges": not security["allowPrivilegeEscalation"],
             },
@@ -65,7 +83,7 @@ class Pod:
             ],
             "linux": {
                 "namespaces": [*({"type": kind} for kind in ("pid", "mount", "ipc", "cgroup")),
-                               {"type": "network", "path": f"/proc/{self.cluster.network.holder.pid}/ns/net"}],
+                               {"type": "network", "path": f"/proc/{self.network.holder.pid}/ns/net"}],
                 "resources": {"memory": {"limit": int(limits["memory"].removesuffix("Gi")) << 30},
                               "cpu": {"quota": int(limits["cpu"]) * 100_000, "period": 100_000}},
                 "seccomp": seccomp(security["seccompProfile"]),
@@ -119,8 +137,13 @@ class Pod:
         """Like the kubelet, it asks the pod's address, has no login and verifies no certificate."""
         assert self.process.poll() is None, self.log()
         get = self.container[name]["httpGet"]
-        url = f"{get['scheme']}://{POD_IP}:{self.ports[get['port']]}{get['path']}"
+        url = f"{get['scheme']}://{self.address}:{self.ports[get['port']]}{get['path']}"
         return subprocess.run(self.cluster.network.inside("curl", "--noproxy", "*", "-fsk", "-m30", url), capture_output=True).returncode == 0
+
+    def exec(self, *command):
+        done = subprocess.run([*self.runc, "exec", self.id, *command], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=300)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
 
     def log(self):
         return (self.folder / "log").read_text()

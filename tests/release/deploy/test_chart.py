@@ -18,7 +18,8 @@ EVERYTHING = {
     "extraVolumeMounts": [{"name": "more", "mountPath": "/more"}],
 }
 VARIANTS = [{}, EVERYTHING, {"security": {"mode": "insecure"}}, {"external": {"host": "192.0.2.1", "type": "NodePort", "port": 30094}},
-            {"security": {"mode": "certificate", "tlsSecret": "own"}, "config": {"super-users": "User:CN=a"}}]
+            {"security": {"mode": "certificate", "tlsSecret": "own"}, "config": {"super-users": "User:CN=a"}},
+            {"replicas": 3}, EVERYTHING | {"replicas": 5}, {"replicas": 3, "external": {"host": "192.0.2.1", "type": "NodePort", "port": 30090}}]
 
 
 def render(home, values, name="mq", **options):
@@ -64,13 +65,30 @@ def test_large_numbers_false_and_quotes_reach_the_broker_unchanged(tmp_path):
 
 
 def test_the_longest_release_name_gives_valid_names(tmp_path):
-    text = render(tmp_path, EVERYTHING, name="x" * 53)
+    text = render(tmp_path, EVERYTHING | {"replicas": 9}, name="x" * 53)
     assert len(objects(text, "StatefulSet")[0]["metadata"]["name"]) <= 52
     assert max(len(one["metadata"]["name"]) for one in objects(text, "Service")) <= 63
 
 
+def test_each_pod_of_a_cluster_has_the_node_port_that_it_advertises(tmp_path):
+    text = render(tmp_path, {"replicas": 3, "external": {"host": "mq.example", "type": "NodePort", "port": 30090}})
+    outer = [one["spec"] for one in objects(text, "Service") if one["spec"].get("type") == "NodePort"]
+    ports = {one["selector"]["statefulset.kubernetes.io/pod-name"]: one["ports"][0]["nodePort"] for one in outer}
+    assert ports == {"mq-rapidmq-0": 30090, "mq-rapidmq-1": 30091, "mq-rapidmq-2": 30092}
+    assert "advertise=mq.example:3009$(POD_INDEX)" in text
+
+
+@pytest.mark.parametrize("name", ["compose.yaml", "compose.cluster.yaml"])
+def test_compose_accepts_the_file(tmp_path, name):
+    tool(tmp_path, "docker-compose", "--file", ROOT / "deploy/container" / name, "config", "--quiet")
+
+
 @pytest.mark.parametrize("values, explanation", [
-    ({"replicas": 3}, "replicas"),
+    ({"replicas": 2}, "replicas"),
+    ({"replicas": 3, "config": {"broker-id": 7}}, "its own id"),
+    ({"replicas": 3, "external": {"host": "192.0.2.1"}}, "POD.HOST"),
+    ({"replicas": 3, "external": {"host": "mq.example", "type": "NodePort", "port": 30094}}, "ends in 0"),
+    ({"replicas": 3, "security": {"mode": "certificate", "tlsSecret": "own"}, "config": {"super-users": "User:CN=a"}}, "tls-combined.pem"),
     ({"security": {"mode": "pasword"}}, "'password'"),
     ({"security": {"mode": "certificate"}}, "security.tlsSecret"),
     ({"security": {"mode": "insecure"}, "external": {"host": "mq.example"}}, "no TLS and no login"),

@@ -15,9 +15,29 @@ labels:
   {{- include "rapidmq.selector" . | nindent 2 }}
 {{- end }}
 
-{{- define "rapidmq.podHost" -}}
-{{ $name := include "rapidmq.name" . -}}
-{{ $name }}-0.{{ $name }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{/* `helm upgrade --reuse-values` does not add the defaults of a newer chart. */}}
+{{- define "rapidmq.replicas" -}}
+{{ .Values.replicas | default 1 }}
+{{- end }}
+
+{{/* Empty for a single broker. */}}
+{{- define "rapidmq.isCluster" -}}
+{{ if ne (include "rapidmq.replicas" .) "1" }}true{{ end }}
+{{- end }}
+
+{{/* The names of all pods, comma separated. */}}
+{{- define "rapidmq.pods" -}}
+{{ range include "rapidmq.replicas" . | int | until }}{{ if . }},{{ end }}{{ include "rapidmq.name" $ }}-{{ . }}{{ end }}
+{{- end }}
+
+{{- define "rapidmq.podDomain" -}}
+{{ include "rapidmq.name" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* The DNS names of all pods, comma separated. */}}
+{{- define "rapidmq.podHosts" -}}
+{{ $domain := include "rapidmq.podDomain" . -}}
+{{ include "rapidmq.pods" . | replace "," (print "." $domain ",") }}.{{ $domain }}
 {{- end }}
 
 {{/* Every name of the service, comma separated. */}}

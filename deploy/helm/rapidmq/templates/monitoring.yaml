@@ -19,7 +19,7 @@ spec:
       {{- $secret := required "metrics need a login: set monitoring.secret as docs/kubernetes.md shows" $monitoring.secret | quote }}
       scheme: https
       tlsConfig:
-        serverName: {{ include "rapidmq.podHost" . }}
+        serverName: {{ include "rapidmq.podHosts" . | splitList "," | first }}
         ca:
           secret: { name: {{ include "rapidmq.tlsSecret" . | quote }}, key: ca.crt }
       {{- if eq .Values.security.mode "certificate" }}

@@ -31,12 +31,17 @@ data:
   tls.crt: {{ b64enc $authority.Cert }}
   tls.key: {{ b64enc $authority.Key }}
 
-{{- $names := concat (list (include "rapidmq.podHost" .) "localhost") (include "rapidmq.serviceHosts" . | splitList ",") }}
+{{- $names := concat (include "rapidmq.podHosts" . | splitList ",") (list "localhost") (include "rapidmq.serviceHosts" . | splitList ",") }}
 {{- $addresses := list "127.0.0.1" }}
 {{- if regexMatch "^[0-9.]+$" .Values.external.host }}
   {{- $addresses = append $addresses .Values.external.host }}
 {{- else if .Values.external.host }}
   {{- $names = append $names .Values.external.host }}
+  {{- if and (include "rapidmq.isCluster" .) (eq .Values.external.type "LoadBalancer") }}
+    {{- range include "rapidmq.pods" . | splitList "," }}
+      {{- $names = append $names (print . "." $.Values.external.host) }}
+    {{- end }}
+  {{- end }}
 {{- end }}
 {{- $broker := genSignedCertWithKey "broker" $addresses $names 730 $authority (genPrivateKey "ecdsa") }}
 ---
