@@ -46,6 +46,8 @@ pub struct Applicant<'a> {
     pub token: &'a Token,
     /// The id that it wants, if any.
     pub broker: Option<BrokerId>,
+    /// Whether it joins by its list of seeds, without an operator.
+    pub is_automatic: bool,
     /// Its bound peer port.
     pub port: &'a PeerPort,
     /// Its security settings.
@@ -67,6 +69,7 @@ impl Applicant<'_> {
             secret: self.token.secret.clone(),
             claim,
             broker: self.broker,
+            is_automatic: self.is_automatic,
             address: self.port.advertised.clone(),
             nonce: keys::random()?,
             protection: self.protection,

@@ -126,6 +126,7 @@ fn apply(
         data_dir: &config.data_dir,
         token,
         broker: id,
+        is_automatic: config.join.is_none(),
         port: &port,
         protection: peers::protection(config),
         stop,

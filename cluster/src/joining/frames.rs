@@ -15,6 +15,11 @@ use super::{KeyFile, Kind, Seat, Token, read_address, seal, unseal};
 /// Bytes of a reason or a remedy.
 const SENTENCE_BYTES_MAX: usize = 4 << 10;
 
+/// How a request chooses its broker id.
+const ID_FREE: u8 = 0;
+const ID_GIVEN: u8 = 1;
+const ID_AUTOMATIC: u8 = 2;
+
 /// How a broker protects the data from its clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Protection {
@@ -35,6 +40,8 @@ pub struct JoinRequest {
     pub claim: [u8; 16],
     /// The id that it wants; the next free one if `None`.
     pub broker: Option<BrokerId>,
+    /// Its list of seeds led to this request, so no operator has confirmed that the disk of that id is lost.
+    pub is_automatic: bool,
     /// Its advertised peer address.
     pub address: String,
     /// Its peer port sends these bytes during the join, which proves that the address leads to it.
@@ -105,12 +112,12 @@ impl JoinRequest {
             has_tls,
         } = self.protection;
         Bytes::from(seal(Kind::Request, |out| {
-            out.raw(self.secret.expose())
-                .raw(&self.claim)
-                .flag(self.broker.is_some());
-            if let Some(broker) = self.broker {
-                out.u32(broker.get());
-            }
+            out.raw(self.secret.expose()).raw(&self.claim);
+            match self.broker {
+                None => out.u8(ID_FREE),
+                Some(broker) if self.is_automatic => out.u8(ID_AUTOMATIC).u32(broker.get()),
+                Some(broker) => out.u8(ID_GIVEN).u32(broker.get()),
+            };
             out.text(&self.address).raw(&self.nonce);
             out.flag(has_logins).flag(is_permissive).flag(has_tls);
         }))
@@ -122,13 +129,23 @@ impl JoinRequest {
     /// It is malformed or from a newer release.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         unseal(Kind::Request, bytes, |reader| {
+            let secret = Secret::new(reader.raw(Token::SECRET_BYTES)?);
+            let (claim, choice) = (reader.array()?, reader.u8()?);
+            let broker = match choice {
+                ID_FREE => None,
+                ID_GIVEN | ID_AUTOMATIC => Some(BrokerId::new(reader.u32()?)),
+                _ => {
+                    return Err(DecodeError::Illegal {
+                        what: "choice of an id",
+                        value: choice.into(),
+                    });
+                }
+            };
             Ok(Self {
-                secret: Secret::new(reader.raw(Token::SECRET_BYTES)?),
-                claim: reader.array()?,
-                broker: reader
-                    .flag()?
-                    .then(|| reader.u32().map(BrokerId::new))
-                    .transpose()?,
+                secret,
+                claim,
+                broker,
+                is_automatic: choice == ID_AUTOMATIC,
                 address: read_address(reader)?,
                 nonce: reader.array()?,
                 protection: Protection {

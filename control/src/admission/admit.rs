@@ -1,6 +1,6 @@
 //! From a new broker's request to its answer.
 //!
-//! Owns: the order of the checks: secret, security settings, address, commit.
+//! Owns: the order of the checks: secret, security settings, address, replacement, commit.
 //! Never: logs, dials or reveals a setting for a request without a usable token.
 //! Invariants: only the last step uses the invitation up, so a rejected broker can come back with the same token.
 //! Source: ADR-0038.
@@ -12,9 +12,10 @@ use std::net::SocketAddr;
 
 use api::error::MetadataError;
 use broker::metadata::membership::{JoinRefusal, MembershipCommand};
-use broker::metadata::{Image, MetadataResult};
+use broker::metadata::{Image, MetadataResult, PartitionState};
 use cluster::Node;
 use cluster::joining::{JoinAnswer, JoinRequest, KeyFile, Protection, Rejection, Seat};
+use model::ids::BrokerId;
 use model::time::Timestamp;
 
 use super::{Admission, Done, Purpose, digest};
@@ -70,6 +71,7 @@ impl Admission {
         candidate: Candidate,
         result: Result<(), Rejection>,
     ) {
+        let result = result.and_then(|()| check_replacement(node.image(), &candidate.request));
         if let Err(rejection) = result {
             return self.reject(&candidate, rejection);
         }
@@ -184,6 +186,53 @@ fn compare(own: Protection, request: &JoinRequest) -> Result<(), Rejection> {
         return Ok(());
     };
     Err(Rejection::new(why, fix))
+}
+
+/// A replaced disk can never return. An empty directory may only mean a reordered list or a volume that is not mounted.
+fn check_replacement(image: &Image, request: &JoinRequest) -> Result<(), Rejection> {
+    let is_taken = |broker: &BrokerId| {
+        let member = image.membership().member(*broker);
+        member.is_some_and(|member| member.disk != disk_id(request.claim))
+    };
+    let Some(broker) = request
+        .broker
+        .filter(|broker| request.is_automatic && is_taken(broker))
+    else {
+        return Ok(());
+    };
+    let by_hand =
+        format!("if its disk is really lost, start with --join TOKEN --broker-id {broker}");
+    if let Some(known) = image.peer_address(broker)
+        && !host_of(&known).eq_ignore_ascii_case(host_of(&request.address))
+    {
+        return Err(Rejection::new(
+            format!(
+                "the id {broker} belongs to the broker at {known}, which this one would replace"
+            ),
+            format!("keep the order of `seeds`, and add new brokers at its end; {by_hand}"),
+        ));
+    }
+    let replicas = image.replicas_on(broker);
+    match replicas
+        .filter(|(_, state)| is_last_copy(state, broker))
+        .count()
+    {
+        0 => Ok(()),
+        count => Err(Rejection::new(
+            format!(
+                "this directory is empty, and broker {broker} has the last complete copy of {count} partition(s)"
+            ),
+            format!("mount its data volume; {by_hand}"),
+        )),
+    }
+}
+
+fn host_of(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host)
+}
+
+fn is_last_copy(state: &PartitionState, broker: BrokerId) -> bool {
+    state.isr.iter().chain(&state.elr).eq([&broker])
 }
 
 fn explain(refusal: JoinRefusal) -> Rejection {

@@ -7,12 +7,12 @@
 
 use api::Secret;
 use broker::metadata::membership::{JoinRefusal, MembershipCommand};
-use broker::metadata::{Image, MetadataCommand, StateMachine};
+use broker::metadata::{Image, MetadataCommand, PartitionState, StateMachine};
 use cluster::joining::{JoinRequest, Protection, Rejection, Token};
 use model::ids::{BrokerId, MetaIndex};
 use model::time::Timestamp;
 
-use super::{authenticate, digest, disk_id, explain};
+use super::{authenticate, digest, disk_id, explain, is_last_copy};
 
 const NOW: Timestamp = Timestamp::from_millis(1_000);
 const CERTIFICATE: &[u8] = b"the certificate of the authority";
@@ -53,6 +53,7 @@ fn check(image: &Image, certificate: &[u8], claim: [u8; 16]) -> Result<(), Rejec
         secret: secret(),
         claim,
         broker: None,
+        is_automatic: false,
         address: "127.0.0.1:9393".to_owned(),
         nonce: [0; 16],
         protection: Protection::default(),
@@ -83,4 +84,40 @@ fn token_of_a_replaced_authority_does_not_obtain_the_new_key() {
         check(&invited(), b"a new certificate", CLAIM),
         Err(explain(JoinRefusal::Unknown))
     );
+}
+
+#[test]
+fn last_copy_is_the_only_in_sync_or_eligible_replica() {
+    let [own, other] = [1, 2].map(BrokerId::new);
+    for (isr, elr, is_last) in [
+        (vec![own], vec![], true),
+        (vec![], vec![own], true),
+        (vec![own], vec![other], false),
+        (vec![other], vec![], false),
+        (vec![], vec![], false),
+    ] {
+        let mut state = PartitionState::new(vec![own, other]);
+        (state.isr, state.elr) = (isr, elr);
+        assert_eq!(is_last_copy(&state, own), is_last, "{state:?}");
+    }
+}
+
+#[test]
+fn automatic_request_stays_automatic_on_the_wire() {
+    for is_automatic in [false, true] {
+        let request = JoinRequest {
+            secret: secret(),
+            claim: CLAIM,
+            broker: Some(BrokerId::new(1)),
+            is_automatic,
+            address: "a:9393".to_owned(),
+            nonce: [0; 16],
+            protection: Protection::default(),
+        };
+        let read = JoinRequest::decode(&request.encode()).unwrap();
+        assert_eq!(
+            (read.broker, read.is_automatic),
+            (request.broker, is_automatic)
+        );
+    }
 }
