@@ -33,6 +33,8 @@ pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(2);
 pub(crate) const REDIAL_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// A dial without an outcome is repeated after this long.
 pub(crate) const DIAL_WAIT_MAX: Duration = Duration::from_secs(3);
+/// How long a dial to an address from mDNS may be under way. It exceeds the shell's timeout of a dial.
+pub(crate) const SIGHTED_DOUBT: Duration = Duration::from_secs(10);
 
 /// Proposals that are not answered yet; more are refused.
 pub(crate) const PROPOSALS_MAX: usize = 4_096;

@@ -41,6 +41,8 @@ struct Link {
     peer: BrokerId,
     /// Whether the lower broker id dialed it. Such a link wins if both dial at once.
     is_preferred: bool,
+    /// Whether it may lead to an address from mDNS. Its reset is then no evidence of death.
+    is_sighted: bool,
     stamp: u64,
     echo: u64,
     echoed_at: Instant,
@@ -197,9 +199,12 @@ impl Links {
             return self.out.push_back(Output::Close(id));
         }
         let is_preferred = is_dialed == (self.own < peer);
+        let known = self.peers.get(&peer);
+        let is_sighted = is_dialed && known.is_some_and(|known| known.is_in_doubt(self.now));
         let link = Link {
             peer,
             is_preferred,
+            is_sighted,
             stamp: 0,
             echo: 0,
             echoed_at: self.now,
@@ -218,7 +223,7 @@ impl Links {
         peer.back_off(self.now);
         if peer.link.take_if(|used| *used == id).is_some() {
             self.news.push_back(News::Lost(peer.raft_id));
-            if ending == Ending::Reset {
+            if ending == Ending::Reset && !link.is_sighted {
                 self.suspect(link.peer);
             }
         }

@@ -5,10 +5,13 @@
 //! Invariants: its Raft id and its sequence under that id never fall.
 //! Source: docs/design/metadata.md#lost-and-copied-directories.
 
+#[cfg(test)]
+mod tests;
+
 use model::time::Instant;
 
 use crate::frame::{Hello, Verdict};
-use crate::limits::{DIAL_WAIT_MAX, REDIAL_PAUSE_MAX, TICK};
+use crate::limits::{DIAL_WAIT_MAX, REDIAL_PAUSE_MAX, SIGHTED_DOUBT, TICK};
 use crate::ports::LinkId;
 
 #[derive(Debug, Default)]
@@ -23,6 +26,8 @@ pub(super) struct Peer {
     pub(super) hint: Option<String>,
     /// An address from mDNS. It serves for one dial, so a false one delays the others only while it is repeated.
     pub(super) sighted: Option<String>,
+    /// When an address that only mDNS names was last dialed.
+    sighted_at: Option<Instant>,
     pub(super) dial_at: Option<Instant>,
     /// Whether the last dial went to `address`. A refusal elsewhere says nothing about the process.
     pub(super) is_dial_trusted: bool,
@@ -37,7 +42,7 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    /// The address to dial now, if a dial is due. The known addresses take turns.
+    /// The address to dial now, if a dial is due. The known addresses take turns, and the sighted one comes last.
     pub(super) fn poll_dial(&mut self, now: Instant) -> Option<String> {
         if self.link.is_some() || self.dial_at.is_some_and(|due| now < due) {
             return None;
@@ -45,11 +50,20 @@ impl Peer {
         let named = [&self.address, &self.registered_address, &self.hint];
         let known = Vec::from_iter(named.into_iter().chain([&self.sighted]).flatten());
         let address = (*known.get(usize::from(self.dials).checked_rem(known.len())?)?).clone();
+        if !named.into_iter().flatten().any(|one| *one == address) {
+            self.sighted_at = Some(now);
+        }
         self.sighted.take_if(|sighted| *sighted == address);
-        self.is_dial_trusted = self.address.as_ref() == Some(&address);
+        self.is_dial_trusted = self.address.as_ref() == Some(&address) && !self.is_in_doubt(now);
         self.dials = self.dials.wrapping_add(1);
         self.dial_at = Some(now.after(DIAL_WAIT_MAX));
         Some(address)
+    }
+
+    /// Whether a dial that ends now may have gone to a stranger, who can relay it and reset it at will.
+    pub(super) fn is_in_doubt(&self, now: Instant) -> bool {
+        self.sighted_at
+            .is_some_and(|at| now.since(at) <= SIGHTED_DOUBT)
     }
 
     pub(super) fn back_off(&mut self, now: Instant) {
