@@ -8,6 +8,7 @@
 #[cfg(test)]
 mod tests;
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use cluster::joining::{Rejection, Token};
@@ -31,6 +32,8 @@ const JOINS_MAX: usize = 12;
 pub(crate) struct Seeds {
     /// The HTTP addresses of all brokers, in the order of their ids.
     pub(crate) all: Vec<Endpoint>,
+    /// Whether they are asked over TLS, with a known authority.
+    pub(crate) has_authority: bool,
     pub(crate) look: fn(&Endpoint) -> Sight,
     pub(crate) invite: fn(&Endpoint) -> Result<Token, String>,
 }
@@ -57,7 +60,7 @@ impl Seeds {
     /// Returns when `join` has succeeded, or when this broker may found the cluster.
     ///
     /// # Errors
-    /// This broker is no seed, the cluster keeps refusing it, or a stop was asked for.
+    /// This broker is no seed or cannot trust the others, the cluster keeps refusing it, or a stop was asked for.
     pub(super) fn settle<T>(
         &self,
         config: &ServeConfig,
@@ -65,6 +68,9 @@ impl Seeds {
         join: impl Fn(&Token, BrokerId) -> Result<T, BootError>,
     ) -> Result<Option<T>, BootError> {
         let position = self.position(&peers::host(config, config.peer.address.ip(), &[]).0)?;
+        if config.tls.is_some() || config.broker.access.is_enforced {
+            self.require_authority()?;
+        }
         let by_position = BrokerId::new(u32::try_from(position + 1).unwrap_or(u32::MAX));
         let id = config.broker_id.unwrap_or(by_position);
         let (mut joins, mut said) = (0, String::new());
@@ -113,6 +119,20 @@ impl Seeds {
                 "add it to `seeds`, or set peer-advertise to its host in that list; in Kubernetes, scale with the chart's value `replicas`",
             ))
         })
+    }
+
+    /// Without TLS a stranger could answer for a seed, and make this broker found a cluster or join the stranger's.
+    fn require_authority(&self) -> Result<(), ControlError> {
+        let is_local = |seed: &Endpoint| {
+            seed.host == "localhost" || seed.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+        };
+        if self.has_authority || self.all.len() == 1 || self.all.iter().all(is_local) {
+            return Ok(());
+        }
+        Err(ControlError::Rejected(Rejection::new(
+            "this broker has TLS or logins, and it would trust the answers of its seeds without TLS",
+            "give all brokers TLS, and set RAPIDMQ_AUTHORITY to the file of the authority that signed their certificates",
+        )))
     }
 
     fn look_around(

@@ -5,7 +5,7 @@
 //! Invariants: no seed is asked.
 //! Source: ADR-0049.
 
-use super::{Endpoint, Sight, Step, choose};
+use super::{Endpoint, Seeds, Sight, Step, choose};
 
 #[test]
 fn only_the_first_seed_founds_and_only_if_all_others_are_empty() {
@@ -31,4 +31,23 @@ fn only_the_first_seed_founds_and_only_if_all_others_are_empty() {
         }
     }
     assert_eq!(choose(0, &[]), Step::Found);
+}
+
+#[test]
+fn seeds_on_other_machines_need_an_authority() {
+    for (list, has_authority, is_trusted) in [
+        ("a:1,b:1", false, false),
+        ("127.0.0.1:1,b:1", false, false),
+        ("a:1,b:1", true, true),
+        ("a:1", false, true),
+        ("127.0.0.1:1,127.0.0.2:1", false, true),
+    ] {
+        let seeds = Seeds {
+            all: Vec::from_iter(list.split(',').map(|one| Endpoint::parse(one).unwrap())),
+            has_authority,
+            look: |_| Sight::Empty,
+            invite: |_| Err(String::new()),
+        };
+        assert_eq!(seeds.require_authority().is_ok(), is_trusted, "{list}");
+    }
 }

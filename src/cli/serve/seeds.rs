@@ -54,7 +54,13 @@ pub(super) fn config(settings: &Settings) -> Result<Option<Seeds>, Failure> {
     if is_off(settings.text("http-listen")) {
         return Err(refuse("the brokers ask each other over HTTP".to_owned()));
     }
-    Ok(Some(Seeds { all, look, invite }))
+    let has_authority = std::env::var_os("RAPIDMQ_AUTHORITY").is_some_and(|file| !file.is_empty());
+    Ok(Some(Seeds {
+        all,
+        has_authority,
+        look,
+        invite,
+    }))
 }
 
 fn look(seed: &Endpoint) -> Sight {
