@@ -18,9 +18,9 @@ use broker::metadata::Image;
 use broker::{BrokerConfig, Shard, ShardConfig};
 use cluster::joining::Token;
 use control::{ControlConfig, ControlError, ControlHandle};
+use crossbeam_channel::{after, at, never, select};
 use kafka::KafkaConfig;
 use model::ids::{BrokerId, ShardId};
-use model::meter::table::CoreMeters;
 use shards::disk::ballast::{self, Ballast};
 use shards::disk::{DirectoryLock, LockError};
 use shards::{
@@ -36,6 +36,7 @@ pub(crate) mod cloud;
 pub(crate) mod directory;
 pub(crate) mod driver;
 mod fatal;
+mod faults;
 mod first_user;
 mod gateway;
 mod identity;
@@ -59,6 +60,8 @@ use certificates::reload::{Reloader, Reloads};
 use directory::{Directory, Identity};
 pub(crate) use fatal::EXPELLED;
 use fatal::end_process;
+use faults::Faults;
+pub(crate) use faults::stay_down;
 use listeners::{Bound, Listener};
 use membership::Member;
 use notify::Supervisor;
@@ -79,6 +82,8 @@ const HAND_OVER_MAX: Duration = Duration::from_secs(3);
 pub(crate) struct ServeConfig {
     /// Directory that holds all data.
     pub(crate) data_dir: PathBuf,
+    /// Whether that directory goes with the process.
+    pub(crate) is_temporary: bool,
     /// The broker id, if the operator chose one. Otherwise it comes from the directory or from the cluster.
     pub(crate) broker_id: Option<BrokerId>,
     /// The invitation to join with, if the directory is new.
@@ -143,6 +148,7 @@ impl Default for ServeConfig {
     fn default() -> Self {
         Self {
             data_dir: PathBuf::from("rapidmq-data"),
+            is_temporary: false,
             broker_id: None,
             join: None,
             peer: PeerConfig::default(),
@@ -270,7 +276,8 @@ fn run(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Result<(), BootErr
     if let Some(provider) = &config.provider {
         provider.start().map_err(system("thread for oauth.keys"))?;
     }
-    let gateway = gateway::start(config)?;
+    let faults = Faults::new();
+    let gateway = gateway::start(config, &faults)?;
     let (directory, member) = membership::open(config, signals.asked())?;
     let (mut running, serving) = start(config, (&directory, member), gateway.as_ref(), &signals)?;
     if serving.peer.is_some() {
@@ -292,7 +299,7 @@ fn run(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Result<(), BootErr
     if published.is_ok() {
         supervisor.ready();
         greet(&serving);
-        attend(config, &signals, &supervisor, running.cores.meters());
+        attend(config, &signals, &supervisor, &running, faults);
     }
     tracing::info!("stopping");
     supervisor.stopping();
@@ -309,20 +316,29 @@ fn run(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Result<(), BootErr
 }
 
 /// Waits for a stop signal. Meanwhile it feeds the supervisor's watchdog while the broker is
-/// healthy.
+/// healthy, and carries out the faults of a game day.
 fn attend(
     config: &ServeConfig,
     signals: &StopSignals,
     supervisor: &Supervisor,
-    cores: &[CoreMeters],
+    broker: &Broker,
+    mut faults: Faults,
 ) {
-    let Some(interval) = supervisor.feeding_interval() else {
-        return signals.wait();
-    };
     let limits = gateway::limits(config);
-    while !signals.wait_for(interval) {
-        if health::is_live(cores, &limits) {
-            supervisor.feed();
+    let next_feeding = || supervisor.feeding_interval().map_or_else(never, after);
+    let (mut feeding, orders) = (next_feeding(), faults.orders.clone());
+    loop {
+        let due = faults.poll_timeout().map_or_else(never, at);
+        select! {
+            recv(signals.asked()) -> _ => return faults.handle_order(broker, None),
+            recv(orders) -> order => faults.handle_order(broker, order.ok().flatten()),
+            recv(due) -> _ => faults.handle_timeout(broker),
+            recv(feeding) -> _ => {
+                if health::is_live(broker.cores.meters(), &limits) {
+                    supervisor.feed();
+                }
+                feeding = next_feeding();
+            }
         }
     }
 }

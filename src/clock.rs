@@ -1,7 +1,7 @@
 //! The command line's clocks.
 //!
-//! Owns: the only clock reads of the client verbs.
-//! Never: used by the broker; its shells have their own.
+//! Owns: the only clock reads of the client verbs and the main thread.
+//! Never: used by the shells of the broker, which have their own.
 //! Invariants: none.
 //! Source: docs/design/style.md#rules (rule 19).
 

@@ -16,6 +16,7 @@ mod secrets;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    boot::stay_down();
     let code = cli::run(&cli::parse());
     logging::flush();
     code

@@ -19,7 +19,9 @@ pub const ROLE: &str = "Role:";
 /// The role that may do everything, also against a deny.
 pub const ADMIN: &str = "admin";
 /// The roles that have rights without any entry.
-pub const BUILT_IN_ROLES: [&str; 5] = [ADMIN, "operator", "producer", "consumer", "auditor"];
+pub const BUILT_IN_ROLES: [&str; 6] = [ADMIN, "operator", "producer", "consumer", "auditor", CHAOS];
+/// The role that may run game days.
+pub const CHAOS: &str = "chaos";
 
 numbered! {
     /// How the name of an entry is compared with the name of a resource.

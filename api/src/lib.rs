@@ -18,6 +18,7 @@ pub mod command;
 pub mod config;
 pub mod coordinator;
 pub mod error;
+pub mod fault;
 pub mod group;
 pub mod invitation;
 pub mod login;

@@ -10,6 +10,7 @@ use std::os::fd::OwnedFd;
 use std::process::Child;
 
 use crate::Secret;
+use crate::fault::Strike;
 use crate::login::CredentialChange;
 
 /// The severity of an event. More severe levels sort first.
@@ -200,6 +201,12 @@ pub trait Operator: Send + Sync {
 
     /// Builds a report from the benchmark's output. `price` is the price of this machine.
     fn report(&self, lines: &[String], price: Option<f64>, form: ReportForm) -> String;
+
+    /// Inflicts a fault on this process, in place of any earlier one. `None` only ends that one.
+    fn inflict(&self, strike: Option<Strike>);
+
+    /// Why this process could not start itself again after a kill.
+    fn restart_obstacle(&self) -> Option<&'static str>;
 
     /// The state of the listeners' protection.
     fn protection(&self) -> Protection;

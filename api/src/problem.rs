@@ -322,6 +322,26 @@ problems! {
     NO_PEER_LISTENER = "RMQ-7040" 409 "the broker cannot listen for other brokers",
         "the first invitation opens the peer port and writes the cluster's key into the data directory",
         "free the port, or start the broker with another --peer-listen HOST:PORT; if the message names a file, check the disk";
+    /// A fault needs an armed game day.
+    NOT_ARMED = "RMQ-7080" 409 "the game day is not armed",
+        "faults are off until somebody arms them, and the arming expires",
+        "run `rapidmq cluster game-day arm`, or arm it in the console";
+    /// One fault runs at a time.
+    FAULT_RUNS = "RMQ-7081" 409 "another fault runs",
+        "the cluster tolerates one failure, so the next fault waits for the recovery from the last",
+        "wait until `rapidmq cluster game-day list` shows the end of its recovery";
+    /// The cluster would not tolerate the fault.
+    FAULT_UNSAFE = "RMQ-7082" 409 "the cluster would not tolerate the fault",
+        "a game day must leave every partition with enough in-sync replicas, and the quorum with a majority",
+        "use three or more brokers, and wait until `rapidmq cluster status` shows no problems; `rapidmq cluster may-stop ID` names the partitions";
+    /// The target would not recover from the fault by itself.
+    FAULT_UNFIT = "RMQ-7083" 409 "the broker would not recover from this fault",
+        "every fault must end by itself",
+        "choose a shorter fault or another one; the detail names the obstacle";
+    /// The gateway of another broker did not answer.
+    PEER_SILENT = "RMQ-7084" 503 "another broker does not answer",
+        "it is down, cut off or overloaded, or it runs without an HTTP port",
+        "look at `rapidmq cluster status`, and try again";
 }
 
 /// One occurrence of a problem.

@@ -6,6 +6,7 @@
 //! meanwhile may be missing.
 //! Source: docs/design/gateway.md#meters.
 
+use bytes::Bytes;
 use model::ids::{BrokerId, PartitionId, ShardId, TopicPartition};
 use model::offset::Offset;
 use model::time::Instant;
@@ -32,7 +33,7 @@ pub enum SurveyCommand {
         /// Resume after this partition; `None` starts at the first.
         after: Option<TopicPartition>,
     },
-    /// `Partitions`, `Bytes` or `Groups` of a shard of another broker.  Reply: that of the survey, or its refusal.
+    /// `Partitions`, `Bytes`, `Groups` or `Call` of a shard of another broker.  Reply: that of the survey, or its refusal.
     Remote {
         /// The broker asked.
         broker: BrokerId,
@@ -61,6 +62,19 @@ pub enum SurveyCommand {
         /// Rows and commits wanted at most; a shard gives [`model::limits::guest::SURVEY_COMMITS_MAX`] at most.
         commits_max: usize,
     },
+    /// The replicas of a shard that are not in sync.  Reply: [`SurveyReply::Behind`].
+    Behind {
+        /// The shard asked.
+        shard: ShardId,
+        /// Resume after this partition; `None` starts at the first.
+        after: Option<TopicPartition>,
+    },
+    /// A request for the gateway, which the first shard passes on unread.  Reply: [`SurveyReply::Called`].
+    Call(Bytes),
+    /// The gateway waits for calls. This ends its earlier wait.  Reply: [`SurveyReply::Heard`].
+    Listen,
+    /// The gateway answers the call with this number.  Reply: [`SurveyReply::Responded`].
+    Respond(u64, Bytes),
     /// Holds back work that would make a backup inconsistent, in place of any earlier hold.  Reply: [`SurveyReply::Held`].
     Hold {
         /// The shard asked.
@@ -84,11 +98,36 @@ pub enum SurveyReply {
     Space(Option<(u64, u64)>),
     /// To `Groups`: the rows, and the cursor if there are more.
     Groups(Result<(Vec<GroupRow>, Option<GroupPlace>), GroupError>),
+    /// To `Behind`: the replicas, and the cursor if there may be more.
+    Behind(Vec<(TopicPartition, Hindrance)>, Option<TopicPartition>),
+    /// To `Call`; `None` if no gateway answered.
+    Called(Option<Bytes>),
+    /// To `Listen`: the calls and their numbers.
+    Heard(Vec<(u64, Bytes)>),
+    /// To `Respond`.
+    Responded,
     /// To `Hold`.
     Held {
         /// Every transaction that this shard coordinates has all its markers or none.
         is_settled: bool,
     },
+}
+
+/// Why a replica is not in sync, worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Hindrance {
+    /// It holds committed records that its leader lacks, and has stopped following.
+    Diverged,
+    /// Its disk has no room.
+    DiskFull,
+    /// It has no working link to its leader.
+    LeaderUnreachable,
+    /// Its disk takes records more slowly than they arrive.
+    DiskSlow,
+    /// A replication throttle applies to it.
+    Throttled,
+    /// Nothing holds it back.
+    CatchingUp,
 }
 
 /// One partition.
@@ -151,11 +190,14 @@ impl SurveyCommand {
     #[must_use]
     pub const fn shard(&self) -> ShardId {
         match self {
-            Self::Remote { .. } => ShardId::new(0),
+            Self::Remote { .. } | Self::Call(_) | Self::Listen | Self::Respond(..) => {
+                ShardId::new(0)
+            }
             Self::Replicas { shard, .. }
             | Self::Partitions { shard, .. }
             | Self::Bytes { shard, .. }
             | Self::Space { shard }
+            | Self::Behind { shard, .. }
             | Self::Hold { shard, .. }
             | Self::Groups { shard, .. } => *shard,
         }
@@ -169,6 +211,10 @@ impl SurveyCommand {
             Self::Replicas { .. } | Self::Partitions { .. } => SurveyReply::Partitions(Vec::new()),
             Self::Bytes { .. } => SurveyReply::Bytes(Vec::new()),
             Self::Space { .. } => SurveyReply::Space(None),
+            Self::Behind { .. } => SurveyReply::Behind(Vec::new(), None),
+            Self::Call(_) => SurveyReply::Called(None),
+            Self::Listen => SurveyReply::Heard(Vec::new()),
+            Self::Respond(..) => SurveyReply::Responded,
             Self::Hold { .. } => SurveyReply::Held { is_settled: false },
             Self::Groups { .. } => SurveyReply::Groups(Err(error)),
         }

@@ -67,7 +67,10 @@ pub fn can_travel(command: &Command) -> bool {
             | Group::DeleteOffsets { .. },
         )
         | Command::Survey(
-            Survey::Partitions { .. } | Survey::Bytes { .. } | Survey::Groups { .. },
+            Survey::Partitions { .. }
+            | Survey::Bytes { .. }
+            | Survey::Groups { .. }
+            | Survey::Call(_),
         )
         | Command::Transaction(TransactionCommand::Join(_)) => true,
         _ => false,

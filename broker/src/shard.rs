@@ -8,6 +8,8 @@
 mod admin;
 mod ahead;
 mod append;
+mod behind;
+mod calls;
 mod commit;
 mod confirm;
 mod control;
@@ -211,6 +213,7 @@ pub struct Shard {
     joins: Joins,
     relays: Relays,
     marker_hold: Option<TimerId>,
+    calls: calls::Calls,
     deadlines: Deadlines<Due>,
     retries: Retries,
     proposals: Proposals,
@@ -265,6 +268,7 @@ impl Shard {
             joins: Joins::default(),
             relays: Relays::default(),
             marker_hold: None,
+            calls: calls::Calls::default(),
             deadlines: Deadlines::default(),
             retries: Retries::default(),
             routes: None,

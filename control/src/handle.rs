@@ -82,6 +82,16 @@ impl ControlHandle {
         self.next_stage(stop).map(drop)
     }
 
+    /// Begins a fault of a game day. A pause lasts until the sender of `lifted` is gone.
+    pub fn inflict(&self, fault: api::fault::Fault, lifted: &Receiver<()>) {
+        self.port.send(Mail::Inflict(fault, lifted.clone()));
+    }
+
+    /// Ends that fault.
+    pub fn lift(&self) {
+        self.port.send(Mail::Lift);
+    }
+
     /// Moves this broker's leaderships to others, and waits for that at most `timeout`.
     pub fn hand_over(&self, timeout: Duration) {
         self.port.send(Mail::HandOver);

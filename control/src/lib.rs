@@ -9,6 +9,7 @@
 mod admission;
 mod callback;
 mod check;
+mod cut;
 mod directory;
 mod handle;
 mod join;

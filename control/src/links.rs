@@ -165,7 +165,7 @@ impl Default for Settings {
     }
 }
 
-/// A request to the thread. The thread never blocks, so these do not pile up.
+/// A request to the thread. The thread blocks only while its callers pause too, so these do not pile up.
 enum Order {
     Dial(Dial),
     Resolved(String, io::Result<Vec<SocketAddr>>),
@@ -173,6 +173,8 @@ enum Order {
     Close(LinkId),
     /// Shared state has changed.
     Look,
+    /// Stand still until the sender is gone.
+    Pause(Receiver<()>),
     Stop,
 }
 
@@ -382,6 +384,11 @@ impl Links {
     /// Closes a link after its queued frames. Events that were already queued still name it.
     pub fn close(&self, link: LinkId) {
         self.shared().order(Order::Close(link));
+    }
+
+    /// Makes the thread stand still until the sender of `lifted` is gone.
+    pub fn pause(&self, lifted: Receiver<()>) {
+        self.shared().order(Order::Pause(lifted));
     }
 
     /// The oldest event.

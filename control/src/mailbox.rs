@@ -28,6 +28,10 @@ pub(crate) enum Mail {
     Propose(Proposal),
     /// The data cores run; deltas go to them from now on.
     Attach(Vec<Arc<dyn CorePort>>),
+    /// A fault of a game day begins. A pause lasts until the sender of the channel is gone.
+    Inflict(api::fault::Fault, Receiver<()>),
+    /// That fault ends.
+    Lift,
     /// Give up all leaderships; the data cores still run.
     HandOver,
     /// Stop.

@@ -8,6 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::fault::Fault;
 use broker::metadata::Image;
 use broker::{Proposal, Wish};
 use cluster::{Ending, Input, Lane, Level, LinkId, Node, NodeConfig, Output, Written};
@@ -17,6 +18,7 @@ use model::time::Now;
 use raft_host::Write;
 
 use crate::admission::Admission;
+use crate::cut::Cut;
 use crate::directory::{Carried, RaftDirectory};
 use crate::links::{Cause, Event, Links};
 use crate::mailbox::{MAIL_MAX, Mail, Mailbox, Port};
@@ -46,6 +48,7 @@ pub(crate) struct Service {
     node: Node,
     mailbox: Mailbox,
     links: Links,
+    cut: Cut,
     outbox: Outbox,
     admission: Admission,
     log: Writer,
@@ -93,6 +96,7 @@ impl Service {
             node,
             mailbox,
             links: port.links().clone(),
+            cut: Cut::default(),
             outbox: Outbox::default(),
             admission,
             log: writer("control-log")?,
@@ -158,7 +162,9 @@ impl Service {
             let Some(event) = self.links.poll_event() else {
                 break;
             };
-            self.handle_event(event);
+            if self.cut.admits(&event) {
+                self.handle_event(event);
+            }
         }
         for _ in 0..MAIL_MAX {
             let Some(mail) = self.mailbox.try_receive() else {
@@ -197,6 +203,18 @@ impl Service {
                 self.links.attach(cores.clone());
                 self.outbox.attach(cores);
                 self.feed(Input::Attached);
+            }
+            Mail::Inflict(Fault::Pause, lifted) => {
+                self.links.pause(lifted.clone());
+                lifted.iter().for_each(drop);
+            }
+            Mail::Inflict(fault, _) => self.cut.begin(fault),
+            Mail::Lift => {
+                for link in self.cut.end() {
+                    self.links.close(link);
+                    let (link, ending) = (LinkId(link), Ending::Other);
+                    self.feed(Input::Closed { link, ending });
+                }
             }
             Mail::HandOver => self.feed(Input::Stop),
             Mail::Stop => {
@@ -253,8 +271,12 @@ impl Service {
         match output {
             Output::Write(lane, writes) => self.write(lane, writes)?,
             Output::Dial { peer, address } => self.links.dial(peer, &address),
+            Output::Send { link, .. } if self.cut.drops(link.0) => {}
             Output::Send { link, bytes } => self.links.send(link.0, bytes),
-            Output::Close(link) => self.links.close(link.0),
+            Output::Close(link) => {
+                self.cut.forget(link.0);
+                self.links.close(link.0);
+            }
             Output::FirstUser => self.make_first_user()?,
             Output::Started(image) => {
                 self.admission.ensure_key(&mut self.node)?;

@@ -61,6 +61,13 @@ impl Access {
         }
     }
 
+    /// Audits an event that no visitor of this broker caused.
+    pub(crate) fn record(&self, event: api::audit::AuditEvent) {
+        if self.policy.is_enforced {
+            self.events.push(event);
+        }
+    }
+
     /// Hashes a password or checks a signature on a helper thread.
     ///
     /// # Errors

@@ -31,14 +31,16 @@ use crate::changes::Changes;
 use crate::clock;
 use crate::cores::Cores;
 use crate::events::Events;
+use crate::game::Game;
 use crate::groups::lag::Trail;
 use crate::health::Limits;
 use crate::history::History;
 use crate::mirrors::Mirrors;
 use crate::process;
 use crate::records::Hub;
+use crate::replication::watch::Watch;
 use crate::start::{GatewayConfig, Label};
-use crate::state::State;
+use crate::state::{Phase, State};
 use crate::tables::{Core, Kept, OFFSETS_TOPIC, Others, Tables};
 
 /// The minimum interval between log lines about a wrong protocol.
@@ -73,6 +75,8 @@ pub(crate) struct Desk {
     pub(crate) alerts: Alerts,
     pub(crate) mirrors: Mirrors,
     pub(crate) trail: Trail,
+    pub(crate) watch: Watch,
+    pub(crate) game: Game,
     /// Held by a survey for the history.
     pub(crate) surveying: Rc<()>,
     /// Wall clock when the thread started, ms. Time advances monotonically from there.
@@ -125,6 +129,8 @@ impl Desk {
             alerts: Alerts::default(),
             mirrors: Mirrors::default(),
             trail: Trail::default(),
+            watch: Watch::default(),
+            game: Game::default(),
             surveying: Rc::new(()),
             started_ms: clock::wall_ms(),
             watched: Cell::new(None),
@@ -177,8 +183,27 @@ impl Desk {
     /// # Errors
     /// They do not answer.
     pub(crate) async fn tables(&self) -> Result<Rc<Tables>, Problem> {
-        self.watched.set(Some(clock::now()));
+        self.note_watcher();
         self.survey().await
+    }
+
+    /// Makes the history finer for a minute.
+    pub(crate) fn note_watcher(&self) {
+        self.watched.set(Some(clock::now()));
+    }
+
+    /// Milliseconds since the thread started.
+    pub(crate) fn uptime_ms(&self) -> i64 {
+        i64::try_from(clock::now().duration_since(self.started).as_millis()).unwrap_or(i64::MAX)
+    }
+
+    /// Waits until this broker serves in a cluster of several.
+    pub(crate) async fn await_peers(&self) {
+        // The state lives as long as the desk, so neither wait fails.
+        let mut phases = self.state.phases();
+        drop(phases.wait_for(|phase| *phase >= Phase::Serving).await);
+        let mut catalogues = self.state.catalogues();
+        while self.peers().is_empty() && catalogues.changed().await.is_ok() {}
     }
 
     /// A survey for internal use, which does not count as watching.

@@ -17,7 +17,7 @@ use serde_json::{Map, Value, json};
 use crate::query::Query;
 
 /// Parameters of `/v1/events`.
-pub(crate) const PARAMETERS: &[&str] = &["level", "since"];
+pub(crate) const PARAMETERS: &[&str] = &["level", "since", "broker"];
 
 #[derive(Debug, Default)]
 pub(crate) struct Events(VecDeque<Event>);

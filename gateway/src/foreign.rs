@@ -10,10 +10,10 @@ use std::str::from_utf8;
 use crate::access::credential;
 use crate::grpc::metered::Lengths;
 use crate::query::{Query, decode_path, encode};
-use crate::{places, records, socket};
+use crate::{game, places, records, replication, socket};
 
 /// Reads the first line as the parameters of an address, the second as a filter, the third as a cursor, the rest as a
-/// message of a socket, as a record, and as the headers with credentials.
+/// message of a socket, as a record, as a call of another broker, and as the headers with credentials.
 ///
 /// # Panics
 /// If a checked property does not hold.
@@ -33,6 +33,8 @@ pub fn read(data: &[u8]) {
     assert_eq!(again.as_deref(), Some(query), "an address keeps a name");
     records::check(filter, cursor, body);
     socket::check(body);
+    game::check(body);
+    replication::bulletin::check(body);
     let mut lengths = Lengths::default();
     let in_pieces = body.chunks(3).fold(0, |_, piece| lengths.read(piece));
     assert_eq!(

@@ -1,14 +1,17 @@
 //! The state of the cluster, over HTTP.
 //!
-//! Owns: `/v1/cluster/status` and the cluster's metrics.
+//! Owns: `/v1/cluster/status`, `/v1/cluster/timeline` and the cluster's metrics.
 //! Never: needs a metadata quorum, or names a topic that the visitor may not describe.
 //! Invariants: counts cover all partitions; the list of partitions is bounded.
 //! Source: docs/cluster-status.md#status.
 
+pub(crate) mod bulletin;
+mod chronicle;
 pub(crate) mod elections;
 mod findings;
 pub(crate) mod moves;
 pub(crate) mod stop;
+pub(crate) mod watch;
 
 use std::sync::Arc;
 
@@ -17,12 +20,15 @@ use api::replication::{NodeView, Pulse, ReplicationView, Standing, WeakPartition
 use api::{Catalogue, ClusterCommand, ClusterReply, Problem, Reply};
 use model::ids::BrokerId;
 use model::meter::table;
+use model::time::words::date_text;
 use serde_json::{Value, json};
 
 use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::broker::serving;
 use crate::metrics::Listed;
+use bulletin::Bulletins;
+use chronicle::{Change, NodeState};
 
 /// Partitions that a status lists, worst first.
 const LISTED_MAX: usize = 1_000;
@@ -40,8 +46,10 @@ const WEAKNESSES: [Weakness; 4] = [
 /// The broker does not serve yet, or no core answers.
 pub(crate) async fn status(ask: Ask) -> Result<Answer, Problem> {
     let serving = serving(&ask.desk)?;
+    ask.desk.note_watcher();
+    let bulletins = bulletin::gather(&ask.desk).await;
     let pulse = pulse(&ask).await?;
-    let view = catalogue(&ask)?.replication();
+    let view = watch::note(&ask.desk, &pulse).ok_or_else(Ask::no_answer)?;
     let mut partitions = json!({ "total": view.partitions, "not_preferred": view.not_preferred });
     for weakness in WEAKNESSES {
         partitions[word(weakness)] = count(&view, weakness).into();
@@ -50,18 +58,46 @@ pub(crate) async fn status(ask: Ask) -> Result<Answer, Problem> {
         ask.visitor
             .may(Operation::Describe, Resource::Topic(&one.topic))
     });
-    let problems = findings::of(&view, &pulse).into_iter();
+    let problems = findings::of(&view, &pulse, &bulletins).into_iter();
     Ok(Answer::json(&json!({
         "cluster": serving.cluster,
         "broker": serving.broker.get(),
         "controller": pulse.controller.map(BrokerId::get),
         "voters": numbers(&pulse.voters),
-        "nodes": view.nodes.iter().map(|one| node(one, &pulse)).collect::<Value>(),
+        "nodes": view.nodes.iter().map(|one| node(&ask, one, &pulse, &bulletins)).collect::<Value>(),
         "partitions": partitions,
-        "below_strength": visible.take(LISTED_MAX).map(partition).collect::<Value>(),
+        "below_strength": visible.take(LISTED_MAX).map(|one| partition(one, &bulletins)).collect::<Value>(),
         "moves": progress(&ask, &view, &pulse),
         "problems": problems.map(|(what, fix)| json!({ "what": what, "fix": fix })).collect::<Value>(),
     })))
+}
+
+/// `GET /v1/cluster/timeline`.
+///
+/// # Errors
+/// The broker does not serve yet, or no core answers.
+pub(crate) async fn timeline(ask: Ask) -> Result<Answer, Problem> {
+    serving(&ask.desk)?;
+    bulletin::gather(&ask.desk).await;
+    watch::note(&ask.desk, &*pulse(&ask).await?);
+    let chronicle = ask.desk.watch.chronicle.borrow();
+    let items = chronicle.entries().iter().map(|entry| {
+        let time = date_text(entry.ms);
+        match &entry.change {
+            Change::Broker(id, state) => json!({ "time": time, "broker": id, "state": state }),
+            Change::Quorum(controller, voters) => json!({
+                "time": time,
+                "broker": null,
+                "state": if controller.is_some() { "led" } else { "leaderless" },
+                "controller": controller,
+                "voters": voters,
+            }),
+        }
+    });
+    let items: Vec<Value> = items.collect();
+    Ok(Answer::json(
+        &json!({ "total": items.len(), "items": items }),
+    ))
 }
 
 /// The soft state of the cluster. For a lone broker no core is asked.
@@ -142,15 +178,16 @@ fn progress(ask: &Ask, view: &ReplicationView, pulse: &Pulse) -> Value {
     })
 }
 
-fn node(node: &NodeView, pulse: &Pulse) -> Value {
+fn node(ask: &Ask, node: &NodeView, pulse: &Pulse, bulletins: &Bulletins) -> Value {
     let id = node.endpoint.id;
-    let state = match node.standing {
-        Standing::Stopped => "stopped",
-        Standing::Fenced => "fenced",
-        Standing::Active if pulse.unreachable.contains(&id) => "unreachable",
-        Standing::Active if node.unfit_cores > 0 => "stalled",
-        Standing::Active => "active",
-    };
+    let state = NodeState::of(node, pulse);
+    let since = ask
+        .desk
+        .watch
+        .chronicle
+        .borrow()
+        .since(&Change::Broker(id.get(), state));
+    let disk = bulletins.get(&id).and_then(|one| one.disk);
     let role = match pulse.voters.contains(&id) {
         _ if pulse.controller == Some(id) => "controller",
         true => "voter",
@@ -161,7 +198,11 @@ fn node(node: &NodeView, pulse: &Pulse) -> Value {
         "host": node.endpoint.host,
         "port": node.endpoint.port,
         "state": state,
+        "since": since.map(date_text),
         "role": role,
+        "rack": node.endpoint.rack,
+        "disk_used_bytes": disk.map(|(free, total)| total.saturating_sub(free)),
+        "disk_free_bytes": disk.map(|(free, _)| free),
         "duty": node.duty.word(),
         "staying": node.staying,
         "leaders": node.leaders,
@@ -171,7 +212,20 @@ fn node(node: &NodeView, pulse: &Pulse) -> Value {
     })
 }
 
-fn partition(weak: &WeakPartition) -> Value {
+fn partition(weak: &WeakPartition, bulletins: &Bulletins) -> Value {
+    let absent = weak
+        .view
+        .replicas
+        .iter()
+        .filter(|id| !weak.view.isr.contains(id));
+    let behind = absent.map(|id| {
+        let reported = || bulletins.get(id)?.reason(&weak.topic, weak.view.partition);
+        let reason = match weak.view.offline.contains(id) {
+            true => json!("down"),
+            false => json!(reported()),
+        };
+        json!({ "broker": id.get(), "reason": reason })
+    });
     json!({
         "topic": weak.topic,
         "partition": weak.view.partition.get(),
@@ -181,6 +235,7 @@ fn partition(weak: &WeakPartition) -> Value {
         "in_sync": numbers(&weak.view.isr),
         "eligible": numbers(&weak.view.elr),
         "damaged": numbers(&weak.holed),
+        "behind": behind.collect::<Value>(),
     })
 }
 

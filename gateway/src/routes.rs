@@ -31,7 +31,7 @@ use crate::body::{self, Room};
 use crate::desk::Desk;
 use crate::metrics::{self, Form};
 use crate::query::{self, Query};
-use crate::{clock, console, guard, health, process, records, replication};
+use crate::{calls, clock, console, guard, health, process, records, replication};
 use table::{Handler, ROUTES, Route};
 
 /// How long a scrape waits for a survey. A stalled core must show up in the metrics, not block
@@ -181,6 +181,9 @@ async fn serve(
 }
 
 async fn carry_out(route: &Route, ask: Ask) -> Result<Answer, Problem> {
+    if let Some(broker) = calls::addressee(&ask, route.path)? {
+        return Box::pin(calls::page(&ask, broker, (route.path, route.parameters))).await;
+    }
     let (visitor, names) = (Rc::clone(&ask.visitor), ask.names.clone());
     let resource = || {
         format!(

@@ -21,7 +21,7 @@ use crate::connection;
 use crate::desk::Desk;
 use crate::either::{Either, either};
 use crate::state::Phase;
-use crate::{alerts, benchmarks, history, mirrors, opening};
+use crate::{alerts, benchmarks, game, history, mirrors, opening, replication, switchboard};
 
 /// Pause after the system refused a connection, mostly for lack of descriptors.
 const REFUSED_PAUSE: Duration = Duration::from_millis(100);
@@ -42,6 +42,10 @@ pub(crate) async fn serve(
     spawn_local(alerts::keep(Rc::clone(&desk)));
     spawn_local(mirrors::keep(Rc::clone(&desk)));
     spawn_local(benchmarks::tidy(Rc::clone(&desk)));
+    spawn_local(switchboard::keep(Rc::clone(&desk)));
+    spawn_local(replication::watch::keep(Rc::clone(&desk)));
+    spawn_local(replication::bulletin::keep(Rc::clone(&desk)));
+    spawn_local(game::keep(Rc::clone(&desk)));
     spawn_local(see_off(Rc::clone(&desk), Rc::clone(&begun), is_idle));
     loop {
         match either(listener.accept(), &mut left).await {

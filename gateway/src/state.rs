@@ -159,6 +159,10 @@ impl State {
         self.guest.try_lock().ok()?.take()
     }
 
+    pub(crate) fn catalogues(&self) -> watch::Receiver<Option<Arc<dyn Catalogue>>> {
+        self.catalogue.subscribe()
+    }
+
     pub(crate) fn catalogue(&self) -> Option<Arc<dyn Catalogue>> {
         self.catalogue.borrow().clone()
     }

@@ -203,6 +203,8 @@ pub(crate) async fn partitions(ask: Ask) -> Result<Answer, Problem> {
         json!({
             "partition": at.get(),
             "leader": partition.leader.map(model::ids::BrokerId::get),
+            "replicas": Vec::from_iter(partition.replicas.iter().map(|id| id.get())),
+            "in_sync": Vec::from_iter(partition.isr.iter().map(|id| id.get())),
             "core": core.map(|(_, shard)| shard.get()),
             "start": row.map(|row| row.log_start.get()),
             "end": row.map(|row| row.high_watermark.get()),

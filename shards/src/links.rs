@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::{Shutdown, TcpStream};
 use std::rc::Rc;
 
+use api::fault::Fault;
 use broker::handover::{Handover, LinkCodec};
 use broker::peer::{FRAME_BYTES_MAX, LinkId, PeerCore, PeerInput};
 use bytes::{Bytes, BytesMut};
@@ -46,6 +47,8 @@ struct Link {
     message: Option<Box<Message>>,
     /// The allocation that sends reuse.
     sealed: BytesMut,
+    /// A game day drops its frames. It never carries one again, because a link has no gaps.
+    is_cut: bool,
 }
 
 impl Link {
@@ -79,7 +82,9 @@ impl Link {
     }
 
     fn poll_frames(&mut self, link: LinkId) -> impl Iterator<Item = PeerInput> {
+        let is_cut = self.is_cut;
         std::iter::from_fn(|| self.codec.poll_frame())
+            .filter(move |_| !is_cut)
             .map(move |frame| PeerInput::Frame { link, frame })
     }
 }
@@ -100,6 +105,7 @@ pub(crate) struct Links {
     /// Links that may have an operation to start.
     touched: Vec<LinkId>,
     inputs: VecDeque<PeerInput>,
+    cut: Option<Fault>,
 }
 
 impl Links {
@@ -124,6 +130,7 @@ impl Links {
             buffer: Some(BytesMut::with_capacity(RECEIVE_BYTES_MIN)),
             message: Some(Message::new()),
             sealed: BytesMut::new(),
+            is_cut: self.cut.is_some_and(|cut| cut.cuts(broker)),
         });
         self.inputs.push_back(PeerInput::Opened {
             link,
@@ -184,7 +191,7 @@ impl Links {
 
     /// Queues a frame.
     pub(crate) fn send(&mut self, link: LinkId, chunks: Vec<Bytes>) {
-        let Some(state) = self.open.get_mut(&link) else {
+        let Some(state) = self.open.get_mut(&link).filter(|one| !one.is_cut) else {
             return;
         };
         if state.codec.queued_bytes() > QUEUED_BYTES_MAX {
@@ -198,6 +205,22 @@ impl Links {
     /// Closes a link that the machine has forgotten.
     pub(crate) fn close(&mut self, link: LinkId) {
         self.open.remove(&link);
+    }
+
+    /// Drops the frames of the links that a fault names, also of those that open later.
+    pub(crate) fn cut(&mut self, fault: Fault) {
+        self.cut = Some(fault);
+        for link in self.open.values_mut() {
+            link.is_cut |= fault.cuts(link.peer.broker);
+        }
+    }
+
+    /// Ends that fault, and closes the links that it has cut.
+    pub(crate) fn mend(&mut self) {
+        self.cut = None;
+        let cut = self.open.extract_if(.., |_, link| link.is_cut);
+        self.inputs
+            .extend(cut.map(|(link, _)| PeerInput::Closed { link }));
     }
 
     fn end(&mut self, link: LinkId) {

@@ -35,6 +35,10 @@ pub(crate) enum Letter {
     Parcel(ConnectionId, Parcel),
     /// An event of the process for the audit log.
     Audit(Box<AuditEvent>),
+    /// From main: a fault of a game day begins. A pause lasts until the sender of the channel is gone.
+    Inflict(api::fault::Fault, Receiver<()>),
+    /// From main: that fault ends.
+    Lift,
     /// From main, after every core reported that it stopped: leave the loop.
     Leave,
 }

@@ -25,6 +25,7 @@ use model::meter::table::{CoreMeters, PumpMeters};
 use model::time::{Instant, Now};
 
 mod alarm;
+mod game;
 mod guard;
 mod park;
 mod peers;
@@ -210,6 +211,8 @@ pub(crate) struct Pump<M> {
     meters: Arc<PumpMeters>,
     // Start of the busy time not yet counted; `None` while idle.
     works_since: Option<Instant>,
+    // Only during a game day.
+    slow_disk: Option<Box<game::SlowDisk>>,
 }
 
 impl<M: Machine> Pump<M> {
@@ -245,6 +248,7 @@ impl<M: Machine> Pump<M> {
             reports: parts.reports,
             meters: parts.meters,
             works_since: None,
+            slow_disk: None,
         }
     }
 
@@ -307,6 +311,9 @@ impl<M: Machine> Pump<M> {
     }
 
     fn take_completions(&mut self) -> Result<(), Fatal> {
+        if self.slow_disk.is_some() {
+            return self.take_completions_slowly();
+        }
         for _ in 0..COMPLETIONS_MAX {
             let Some(completed) = self.ring.complete() else {
                 return Ok(());
@@ -477,6 +484,8 @@ impl<M: Machine> Pump<M> {
                     // The id matters only for a principal, and none was introduced.
                     self.take_news(ConnectionId::new(0));
                 }
+                Some(Letter::Inflict(fault, lifted)) => self.inflict(fault, &lifted),
+                Some(Letter::Lift) => self.lift()?,
                 Some(Letter::Leave) => self.stop = Stop::Leave,
             }
         }

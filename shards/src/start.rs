@@ -176,6 +176,20 @@ impl Running {
         self.guest.take()
     }
 
+    /// Begins a fault of a game day on every core. A pause lasts until the sender of `lifted` is gone.
+    pub fn inflict(&self, fault: api::fault::Fault, lifted: &Receiver<()>) {
+        for slot in &self.slots {
+            slot.send(Letter::Inflict(fault, lifted.clone()));
+        }
+    }
+
+    /// Ends that fault.
+    pub fn lift(&self) {
+        for slot in &self.slots {
+            slot.send(Letter::Lift);
+        }
+    }
+
     /// Asks every core for an orderly stop.
     pub fn begin_stop(&self) {
         for slot in &self.slots {

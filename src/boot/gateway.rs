@@ -15,9 +15,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
+use api::fault::Strike;
 use api::login::CredentialChange;
 use api::operator::{Finding, Protection, ReportForm, Setting};
 use api::{Event, Operator, Secret};
+use crossbeam_channel::Sender;
 use gateway::health::Limits;
 use gateway::{Gateway, GatewayConfig, Guest, Label};
 use rapidmq_perf::scale::{self, Step};
@@ -25,6 +27,7 @@ use serde_json::json;
 use shards::ListenError;
 
 use super::certificates::reload::Reloads;
+use super::faults::{self, Faults};
 use super::listeners::Listener;
 use super::{BootError, ServeConfig, stall_limits};
 use crate::{logging, secrets};
@@ -69,6 +72,8 @@ struct Process {
     settings: Vec<Setting>,
     secrets: Option<PathBuf>,
     data_dir: PathBuf,
+    faults: Sender<Option<Strike>>,
+    restart_obstacle: Option<&'static str>,
     diagnose: fn(&Path, Option<&tls::Certificate>) -> Vec<Finding>,
 }
 
@@ -196,6 +201,15 @@ impl Operator for Process {
         }
     }
 
+    fn inflict(&self, strike: Option<Strike>) {
+        // The receiver is gone once a stop has begun.
+        self.faults.send(strike).ok();
+    }
+
+    fn restart_obstacle(&self) -> Option<&'static str> {
+        self.restart_obstacle
+    }
+
     fn protection(&self) -> Protection {
         let expiry = self.tls.as_ref().map(|tls| tls.certificate().not_after);
         Protection {
@@ -214,7 +228,7 @@ impl Operator for Process {
 ///
 /// # Errors
 /// The port is in use.
-pub(super) fn start(config: &ServeConfig) -> Result<Option<Gateway>, BootError> {
+pub(super) fn start(config: &ServeConfig, faults: &Faults) -> Result<Option<Gateway>, BootError> {
     let Some(http) = &config.http else {
         return Ok(None);
     };
@@ -223,7 +237,7 @@ pub(super) fn start(config: &ServeConfig) -> Result<Option<Gateway>, BootError> 
         Err(source) if source.kind() == io::ErrorKind::AddrInUse => {
             return Err(BootError::Http(ListenError { address, source }));
         }
-        bound => bound.and_then(|listener| Gateway::start(told(config, http, listener))),
+        bound => bound.and_then(|listener| Gateway::start(told(config, http, listener, faults))),
     };
     match started {
         Ok(gateway) => {
@@ -286,7 +300,12 @@ fn bind(http: &HttpConfig) -> io::Result<TcpListener> {
     }
 }
 
-fn told(config: &ServeConfig, http: &HttpConfig, listener: TcpListener) -> GatewayConfig {
+fn told(
+    config: &ServeConfig,
+    http: &HttpConfig,
+    listener: TcpListener,
+    faults: &Faults,
+) -> GatewayConfig {
     GatewayConfig {
         listener,
         hosts: http.hosts.clone(),
@@ -309,6 +328,8 @@ fn told(config: &ServeConfig, http: &HttpConfig, listener: TcpListener) -> Gatew
             settings: http.settings.clone(),
             secrets: http.secrets.clone(),
             data_dir: config.data_dir.clone(),
+            faults: faults.sender.clone(),
+            restart_obstacle: faults::restart_obstacle(config),
             diagnose: http.diagnose,
         }),
     }

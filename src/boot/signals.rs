@@ -9,7 +9,6 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender};
 use signal_hook::consts::{
@@ -86,17 +85,6 @@ impl StopSignals {
     /// Has a message once a signal has asked for a stop.
     pub(super) fn asked(&self) -> &Receiver<()> {
         &self.asked
-    }
-
-    /// Waits for a signal that asks for a stop.
-    pub(super) fn wait(&self) {
-        // The thread never ends, so that there is no other outcome.
-        self.asked.recv().ok();
-    }
-
-    /// As [`Self::wait`], but at most for `time`; whether there was a signal.
-    pub(super) fn wait_for(&self, time: Duration) -> bool {
-        self.asked.recv_timeout(time).is_ok()
     }
 }
 

@@ -6,6 +6,7 @@
 //! Source: ADR-0038.
 
 mod elect;
+mod game_day;
 mod invite;
 mod may_stop;
 mod moves;
@@ -35,6 +36,9 @@ pub(crate) enum Verb {
     Decommission(moves::Empty),
     /// Say whether a broker can stop without interrupting a partition or the quorum.
     MayStop(may_stop::MayStop),
+    /// Practise failures: inflict a fault that ends by itself, and time the recovery.
+    #[command(subcommand)]
+    GameDay(game_day::Verb),
 }
 
 /// Runs a cluster verb.
@@ -51,5 +55,6 @@ pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
         Verb::Drain(args) => moves::empty(args, Duty::Draining),
         Verb::Decommission(args) => moves::empty(args, Duty::Leaving),
         Verb::MayStop(args) => may_stop::run(args),
+        Verb::GameDay(verb) => game_day::run(verb),
     }
 }

@@ -45,7 +45,7 @@ pub(crate) enum Verb {
 #[derive(Debug, Args)]
 #[group(skip)]
 pub(crate) struct Grant {
-    /// admin, operator, producer, consumer, auditor, or a role that ACL entries name.
+    /// admin, operator, producer, consumer, auditor, chaos, or a role that ACL entries name.
     role: String,
     /// Only these topics, separated by commas. A name that ends in * is a prefix.
     #[arg(long, value_delimiter = ',', value_name = "NAMES")]

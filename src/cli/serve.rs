@@ -184,6 +184,7 @@ pub(crate) fn dev(args: &Dev) -> Result<(), Failure> {
     };
     if let Some(dir) = &temporary {
         config.data_dir = dir.path().join("data");
+        config.is_temporary = true;
     }
     run_with_banner(
         &config,

@@ -183,10 +183,10 @@ enums! {
     Dialect { 0 Classic, 1 Consumer }
     Role { 0 Active, 1 Standby }
     SurveyCommand {
-        0 Partitions { shard, after, rows_max }, 1 Bytes { shard, places }, 2 Groups { shard, after, commits_max };
-        _ => NO_LAYOUT
+        0 Partitions { shard, after, rows_max }, 1 Bytes { shard, places }, 2 Groups { shard, after, commits_max },
+        22 Call(one); _ => NO_LAYOUT
     }
-    SurveyReply { 0 Partitions(one), 1 Bytes(one), 2 Groups(one); _ => NO_LAYOUT }
+    SurveyReply { 0 Partitions(one), 1 Bytes(one), 2 Groups(one), 22 Called(one); _ => NO_LAYOUT }
     PartitionError {
         0 UnknownTopicOrPartition, 1 UnknownTopicId, 2 NotLeader, 3 LedBy(one), 4 FencedLeaderEpoch { got, current },
         5 UnknownLeaderEpoch { got, current }, 6 Storage(one), 7 Busy; Self::Denied(_) => NO_LAYOUT

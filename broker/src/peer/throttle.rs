@@ -79,6 +79,12 @@ impl Throttle {
         Some(allowed)
     }
 
+    /// The followers of the whole cluster to which a throttle applies.
+    pub(crate) fn throttled(image: &Image) -> BTreeSet<Replica> {
+        let streams = Survey::of(image).streams.into_iter();
+        streams.map(|(_, replica, _)| replica).collect()
+    }
+
     /// Notes the bytes that were sent after an allowance.
     pub(crate) fn charge(&mut self, replica: Replica, bytes: usize) {
         for gate in self.streams.get(&replica).into_iter().flatten() {

@@ -131,7 +131,7 @@ impl Shard {
         }
     }
 
-    fn is_out_of_space(&self) -> bool {
+    pub(super) fn is_out_of_space(&self) -> bool {
         let is_crossed = |(free, total)| SPACE_RESERVE.is_crossed(free, total);
         self.peers.reports.is_disk_full && self.store.space().is_some_and(is_crossed)
     }

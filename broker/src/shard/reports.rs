@@ -33,7 +33,7 @@ pub(super) struct Reports {
     requests: Vec<PartitionRequest>,
     /// A request for summaries that waits for the end of a cut.
     summaries: Vec<(u64, Vec<TopicPartition>)>,
-    is_disk_stalled: bool,
+    pub(super) is_disk_stalled: bool,
     pub(super) is_disk_full: bool,
     ticks: u8,
     swept: Option<TopicPartition>,

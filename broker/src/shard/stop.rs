@@ -60,6 +60,7 @@ impl Shard {
             self.finish_readers(log);
         }
         self.stop_links(now);
+        self.end_calls();
         self.cancel_waits();
         self.expire_all_proposals();
         self.refuse_producer_ids(&MetadataError::TimedOut);

@@ -44,6 +44,13 @@ impl Shard {
                 });
                 SurveyReply::Bytes(bytes.collect())
             }
+            SurveyCommand::Behind { after, .. } => self.survey_behind(now, after),
+            SurveyCommand::Call(request) => return self.take_call(origin, request),
+            SurveyCommand::Listen => return self.listen(origin),
+            SurveyCommand::Respond(call, response) => {
+                self.end_call(call, Some(response));
+                SurveyReply::Responded
+            }
             SurveyCommand::Space { .. } => SurveyReply::Space(self.store.space()),
             SurveyCommand::Groups {
                 after, commits_max, ..

@@ -6,6 +6,7 @@
 //! Source: docs/design/replication.md#what-clients-see.
 
 mod moves;
+mod watching;
 
 use api::error::{AppendError, PartitionError, ReadError};
 use api::metadata::TopicFilter;

@@ -1,7 +1,7 @@
 //! The loop of the thread `links`.
 //!
 //! Owns: the peer listener and every connection that no data core has taken.
-//! Never: waits for anything but `poll`.
+//! Never: waits for anything but `poll` and the end of a game day's pause.
 //! Invariants: each round serves all members and only a few strangers, so a flood of handshakes cannot hold up heartbeats.
 //! Source: docs/design/links.md#the-links-thread, docs/design/links.md#bounds; poll(2).
 
@@ -125,6 +125,7 @@ impl Switchboard {
             Order::Send(link, frame) => self.send(link, frame),
             Order::Close(link) => self.close(link),
             Order::Look => {}
+            Order::Pause(lifted) => lifted.iter().for_each(drop),
             Order::Stop => {
                 self.listener = None;
                 self.connections.retain(|_, one| {

@@ -30,6 +30,8 @@ pub(crate) enum Needs {
     Login,
     /// This right.
     Right(Operation, On),
+    /// The role `chaos`. A refusal names the right that could grant it.
+    Chaos,
     /// One of two. A refusal names the first.
     Either(&'static Self, &'static Self),
     /// Both.
@@ -67,6 +69,7 @@ impl Needs {
             Self::Right(operation, on) => {
                 (!visitor.may(operation, on.resource(names))).then_some((operation, on))
             }
+            Self::Chaos => (!visitor.is_chaos()).then_some((Operation::Alter, On::Cluster)),
             Self::Either(first, second) => missing(second).and(missing(first)),
             Self::Both(first, second) => missing(first).or(missing(second)),
         }
@@ -86,6 +89,7 @@ impl std::fmt::Display for Needs {
                 };
                 write!(f, "{operation} {on}")
             }
+            Self::Chaos => f.write_str("role chaos"),
             Self::Either(first, second) => write!(f, "{first} or {second}"),
             Self::Both(first, second) => write!(f, "{first} and {second}"),
         }

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use api::Problem;
 use api::access::{Operation, Principal, Proof, Resource};
+use api::acl::{ADMIN, CHAOS};
 use api::audit::{AuditEvent, AuditResult};
 use api::metadata::TopicView;
 use api::problem::{BUSY, CONTRADICTION, DENIED, LOGIN_NEEDED};
@@ -178,6 +179,24 @@ impl Visitor {
                 .state
                 .catalogue()
                 .is_some_and(|all| all.permits(policy, self.principal(), operation, resource))
+    }
+
+    /// Whether the principal acts in the role `chaos`. The roles of an access token limit those of its user.
+    pub(crate) fn is_chaos(&self) -> bool {
+        let (policy, principal) = (&self.desk.access.policy, self.principal());
+        let is_limited = principal.proof == Proof::AccessToken && !principal.roles.is_empty();
+        let catalogue = self.desk.state.catalogue();
+        let roles = catalogue
+            .map(|all| all.roles(policy, principal))
+            .unwrap_or_default();
+        let is_super = policy
+            .super_users
+            .iter()
+            .any(|user| **user == *principal.user);
+        let has_role = is_super || roles.iter().any(|role| role == CHAOS || role == ADMIN);
+        let is_in_scope = !is_limited || principal.roles.iter().any(|role| role == CHAOS);
+        // The role has this right, unless an entry denies it.
+        has_role && is_in_scope && self.may(Operation::AlterConfigs, Resource::Cluster)
     }
 
     /// The names of the operations that the principal may do, so that a page offers only these.

@@ -17,9 +17,9 @@ use crate::clock;
 use crate::query::Query;
 
 /// Parameters of the history.
-pub(crate) const READ: &[&str] = &["series", "from", "to", "as"];
+pub(crate) const READ: &[&str] = &["series", "from", "to", "as", "broker"];
 /// Parameters of the latency.
-pub(crate) const LATENCY: &[&str] = &["from"];
+pub(crate) const LATENCY: &[&str] = &["from", "broker"];
 
 /// The default time range.
 const MINUTES: i64 = 15;

@@ -234,7 +234,15 @@ async fn survey(desk: Rc<Desk>, second: i64, passed: Duration) {
 
 fn note_topics(desk: &Desk, tables: &Tables, at: (i64, i64)) {
     let mut topics = desk.topics();
-    topics.sort_by_key(|topic| Reverse(tables.traffic(topic.id).appended_bytes));
+    // The totals of `traffic` would leave out the partitions of other brokers.
+    topics.sort_by_cached_key(|topic| {
+        Reverse(
+            tables
+                .of_topic(topic)
+                .map(|row| row.traffic.appended_bytes)
+                .sum::<u64>(),
+        )
+    });
     let mut history = desk.history.borrow_mut();
     for topic in topics.iter().take(ROWS_MAX) {
         let Some(rates) = tables.rates(topic.id) else {

@@ -11,13 +11,15 @@ use api::moves::Duty;
 use api::replication::{NodeView, Pulse, ReplicationView, Standing, WeakPartition, Weakness};
 use model::ids::BrokerId;
 
+use super::bulletin::{Bulletins, Reason};
+
 /// What is wrong, and what to do.
 type Finding = (String, String);
 
 const UNCLEAN: &str = "rapidmq cluster elect --unclean TOPIC/PARTITION";
 
 /// The findings, most urgent first.
-pub(super) fn of(view: &ReplicationView, pulse: &Pulse) -> Vec<Finding> {
+pub(super) fn of(view: &ReplicationView, pulse: &Pulse, bulletins: &Bulletins) -> Vec<Finding> {
     let quorum = pulse.controller.is_none().then(|| {
         let (voters, needed) = (
             named(pulse.voters.iter().copied()),
@@ -61,7 +63,8 @@ pub(super) fn of(view: &ReplicationView, pulse: &Pulse) -> Vec<Finding> {
     let all = [quorum]
         .into_iter()
         .chain(of_partitions(view))
-        .chain(of_nodes(view, pulse))
+        .chain(of_nodes(view, pulse, bulletins))
+        .chain(of_replicas(bulletins))
         .chain(of_moves(view))
         .chain([promotion, growth, pair]);
     all.flatten().collect()
@@ -108,7 +111,7 @@ fn of_partitions(view: &ReplicationView) -> [Option<Finding>; 4] {
     ]
 }
 
-fn of_nodes(view: &ReplicationView, pulse: &Pulse) -> [Option<Finding>; 5] {
+fn of_nodes(view: &ReplicationView, pulse: &Pulse, bulletins: &Bulletins) -> [Option<Finding>; 5] {
     let finding = |applies: &dyn Fn(&NodeView) -> bool, what: &str, fix: &str| {
         let ids: Vec<_> = view
             .nodes
@@ -130,6 +133,10 @@ fn of_nodes(view: &ReplicationView, pulse: &Pulse) -> [Option<Finding>; 5] {
             .map(|one| &one.view)
     };
     let is_behind = |id| led().any(|one| one.replicas.contains(&id) && !one.isr.contains(&id));
+    let is_explained = |id| {
+        let reasons = bulletins.get(&id).map(|one| &one.reasons);
+        reasons.is_some_and(|all| !all.is_empty() && !all.contains_key(&Reason::CatchingUp))
+    };
     let is_active = |node: &NodeView| node.standing == Standing::Active;
     let start = "start the process; if it runs, check its log and the network to its peer port";
     [
@@ -154,9 +161,58 @@ fn of_nodes(view: &ReplicationView, pulse: &Pulse) -> [Option<Finding>; 5] {
             "check the load and the disk of the machine",
         ),
         finding(
-            &|node| is_active(node) && is_behind(node.endpoint.id),
+            &|node| {
+                is_active(node) && is_behind(node.endpoint.id) && !is_explained(node.endpoint.id)
+            },
             "replicas are catching up",
             "wait; if the lag does not fall, check the log, the disk and the network",
+        ),
+    ]
+}
+
+/// The replicas that will not get in sync by waiting.
+fn of_replicas(bulletins: &Bulletins) -> [Option<Finding>; 5] {
+    let finding = |reason, what: &str, fix: &str| {
+        let counts = bulletins
+            .iter()
+            .filter_map(|(id, one)| Some((*id, *one.reasons.get(&reason)?)));
+        let count = counts
+            .clone()
+            .map(|(_, count)| count)
+            .fold(0, u64::saturating_add);
+        let brokers = named(counts.map(|(id, _)| id));
+        (count > 0).then(|| {
+            (
+                format!("{brokers}: {count} replica(s) {what}"),
+                fix.to_owned(),
+            )
+        })
+    };
+    [
+        finding(
+            Reason::Diverged,
+            "have diverged: they hold committed records that the leader lacks",
+            "save that data directory and check the leader's disk; to give the records up, replace the disk",
+        ),
+        finding(
+            Reason::DiskFull,
+            "cannot catch up: the disk is full",
+            "free space there, shorten the retention, or move partitions away; they go on by themselves",
+        ),
+        finding(
+            Reason::LeaderUnreachable,
+            "cannot catch up: they do not reach their leader",
+            "check the network to the leader's peer port, and its peer-advertise",
+        ),
+        finding(
+            Reason::DiskSlow,
+            "catch up slowly: the disk does not keep up",
+            "check the disk and its other users, or move partitions away",
+        ),
+        finding(
+            Reason::Throttled,
+            "catch up slowly: a throttle applies",
+            "raise or delete {leader,follower}.replication.throttled.rate in the brokers' configs",
         ),
     ]
 }

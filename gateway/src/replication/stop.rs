@@ -5,9 +5,10 @@
 //! Invariants: without a controller the answer is no, because the view may be old.
 //! Source: docs/moving.md#before-a-stop.
 
-use api::Problem;
 use api::access::{Operation, Resource};
 use api::problem::UNKNOWN_BROKER;
+use api::replication::Pulse;
+use api::{Catalogue, Problem};
 use model::ids::BrokerId;
 use serde_json::{Value, json};
 
@@ -28,14 +29,7 @@ pub(crate) async fn may_stop(ask: Ask) -> Result<Answer, Problem> {
     let broker = brokers
         .find(|id| id.to_string() == wanted)
         .ok_or_else(|| Problem::new(UNKNOWN_BROKER, format!("there is no broker {wanted}")))?;
-    let members = catalogue.members();
-    let remains = |voter: &&BrokerId| {
-        **voter != broker
-            && !pulse.unreachable.contains(voter)
-            && members.iter().any(|(id, cores)| id == *voter && *cores > 0)
-    };
-    let keeps_quorum = pulse.controller.is_some()
-        && 2 * pulse.voters.iter().filter(remains).count() > pulse.voters.len();
+    let keeps_quorum = keeps_quorum(&*catalogue, &pulse, broker);
     let stranded = catalogue.dependents(broker);
     let visible = stranded.iter().filter(|one| {
         ask.visitor
@@ -57,4 +51,16 @@ pub(crate) async fn may_stop(ask: Ask) -> Result<Answer, Problem> {
         "partitions": stranded.len(),
         "items": items.collect::<Value>(),
     })))
+}
+
+/// Whether a majority of the voters remains without a broker.
+pub(crate) fn keeps_quorum(catalogue: &dyn Catalogue, pulse: &Pulse, broker: BrokerId) -> bool {
+    let members = catalogue.members();
+    let remains = |voter: &&BrokerId| {
+        **voter != broker
+            && !pulse.unreachable.contains(voter)
+            && members.iter().any(|(id, cores)| id == *voter && *cores > 0)
+    };
+    pulse.controller.is_some()
+        && 2 * pulse.voters.iter().filter(remains).count() > pulse.voters.len()
 }

@@ -20,7 +20,7 @@ use crate::replication::{self, elections, moves, stop};
 use crate::security::{acls, audit, roles, tokens, users};
 use crate::topics::CHANGE;
 use crate::{
-    alerts, backups, benchmarks, broker, changes, configs, doctor, events, groups, history,
+    alerts, backups, benchmarks, broker, changes, configs, doctor, events, game, groups, history,
     invitations, openapi, records, security, topics,
 };
 
@@ -90,6 +90,7 @@ const READ_GROUP: Needs = Needs::Right(Operation::Read, On::Group);
 const DELETE_GROUP: Needs = Needs::Right(Operation::Delete, On::Group);
 const DELETE_OFFSETS: Needs = Needs::Both(&DELETE_GROUP, &READ_TOPIC);
 const BACK_UP_TOPIC: Needs = Needs::Both(&ALTER_CLUSTER, &READ_TOPIC);
+const PLAY: Needs = Needs::Either(&ALTER_CLUSTER, &Needs::Chaos);
 const READ_AUDIT: Needs = Needs::Right(Operation::Read, On::Audit);
 
 pub(super) const ROUTES: &[Route] = &[
@@ -104,7 +105,12 @@ pub(super) const ROUTES: &[Route] = &[
     route!(POST "/v1/cluster/balance" ALTER_CLUSTER CHANGE, moves::balance),
     route!(POST "/v1/cluster/duties" ALTER_CLUSTER CHANGE, moves::set_duty),
     route!(GET "/v1/cluster/may-stop" SEE_CLUSTER &["broker"], stop::may_stop),
-    route!(GET "/v1/cores" SEE_CLUSTER &[], now |ask| Ok(Answer::json(&broker::cores(&ask.desk)?))),
+    route!(GET "/v1/cluster/timeline" SEE_CLUSTER &[], replication::timeline),
+    route!(GET "/v1/game-day" SEE_CLUSTER &[], game::requests::show),
+    route!(POST "/v1/game-day/arm" PLAY &[], game::requests::arm, "ARM_GAME_DAY"),
+    route!(POST "/v1/game-day/disarm" PLAY &[], game::requests::disarm, "DISARM_GAME_DAY"),
+    route!(POST "/v1/game-day/faults" PLAY CHANGE, game::requests::start),
+    route!(GET "/v1/cores" SEE_CLUSTER &["broker"], now |ask| Ok(Answer::json(&broker::cores(&ask.desk)?))),
     route!(GET "/v1/events" ALTER_CLUSTER events::PARAMETERS, now list_events),
     route!(GET "/v1/history" LOGIN history::READ, now history::read),
     route!(GET "/v1/latency" SEE_CLUSTER history::LATENCY, now history::latency),

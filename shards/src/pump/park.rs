@@ -130,6 +130,7 @@ impl<M: Machine> Pump<M> {
             self.net.poll_timeout(),
             self.accepts.iter().map(|(at, _)| *at).min(),
             linger,
+            self.slow_disk.as_ref().and_then(|slow| slow.poll_timeout()),
         ]
         .into_iter()
         .flatten()

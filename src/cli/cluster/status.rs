@@ -6,11 +6,14 @@
 //! Source: docs/cluster-status.md#status.
 
 use clap::Args;
-use serde_json::Value;
+use model::time::words::date_ms;
+use serde_json::{Value, json};
 
 use super::plan;
 use crate::cli::http::Asked;
 use crate::cli::output::{self, Format, Listing, plain};
+use crate::cli::top::shown;
+use crate::clock;
 use crate::failure::Failure;
 
 /// Partitions below strength that the table shows.
@@ -122,10 +125,37 @@ fn show_moves(status: &Value) -> Result<(), Failure> {
 }
 
 fn nodes(status: &Value) -> Listing {
-    fields(
-        items(&status["nodes"]),
-        &[
-            "id", "host", "port", "state", "role", "leaders", "replicas", "in_sync", "lag",
+    let row = |node: &Value| {
+        let size = |name: &str| json!(node[name].as_f64().map(shown::bytes));
+        let since = node["since"].as_str().and_then(date_ms);
+        let age = since.map(|since| age_text(clock::wall_ms().saturating_sub(since)));
+        vec![
+            node["id"].clone(),
+            json!(format!("{}:{}", plain(&node["host"]), node["port"])),
+            node["state"].clone(),
+            json!(age),
+            node["role"].clone(),
+            node["leaders"].clone(),
+            json!(format!("{}/{}", node["in_sync"], node["replicas"])),
+            node["lag"].clone(),
+            size("disk_used_bytes"),
+            size("disk_free_bytes"),
+        ]
+    };
+    Listing {
+        columns: &[
+            "id", "address", "state", "since", "role", "leaders", "in_sync", "lag", "used", "free",
         ],
-    )
+        rows: items(&status["nodes"]).iter().map(row).collect(),
+    }
+}
+
+/// An age in the largest unit that it has two of.
+fn age_text(ms: i64) -> String {
+    let seconds = ms.max(0) / 1_000;
+    let mut units = [(86_400, 'd'), (3_600, 'h'), (60, 'm')].into_iter();
+    let (length, unit) = units
+        .find(|(length, _)| seconds >= 2 * length)
+        .unwrap_or((1, 's'));
+    format!("{}{unit}", seconds / length)
 }

@@ -10,7 +10,7 @@ use api::access::Operation::{
     self, All, Alter, AlterConfigs, Create, Describe, DescribeConfigs, IdempotentWrite, Read, Write,
 };
 use api::access::Resource::{self, Cluster, Group, Topic, TransactionalId};
-use api::acl::ADMIN;
+use api::acl::{ADMIN, CHAOS};
 use api::audit::AUDIT_TOPIC;
 
 use super::super::is_internal;
@@ -20,6 +20,8 @@ use super::super::is_internal;
 pub fn built_in_operations(role: &str, resource: Resource<'_>) -> &'static [Operation] {
     match (role, resource) {
         (ADMIN, _) => &[All],
+        // The gateway checks its further right to run game days.
+        (CHAOS, _) => built_in_operations("operator", resource),
         ("operator", Topic(_)) => &[Create, Alter, AlterConfigs],
         // ALTER on the cluster changes ACLs: with it an operator could become an admin.
         ("operator", Cluster) => &[Create, Describe, AlterConfigs],

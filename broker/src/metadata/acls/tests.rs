@@ -241,7 +241,10 @@ fn only_an_admin_passes_a_deny() {
             Topic("t"),
         )
     };
-    assert_eq!(BUILT_IN_ROLES.map(with), [true, false, false, false, false]);
+    assert_eq!(
+        BUILT_IN_ROLES.map(with),
+        [true, false, false, false, false, false]
+    );
 }
 
 #[test]
@@ -258,7 +261,7 @@ fn built_in_roles_have_the_rights_of_their_job_and_no_more() {
         Vec::from_iter(BUILT_IN_ROLES.into_iter().filter(has)).join(" ")
     };
     assert_eq!(who(Alter, Cluster), "admin");
-    assert_eq!(who(AlterConfigs, Cluster), "admin operator");
+    assert_eq!(who(AlterConfigs, Cluster), "admin operator chaos");
     assert_eq!(who(Write, Topic("t")), "admin producer");
     assert_eq!(who(Read, Topic("t")), "admin consumer");
     assert_eq!(who(Read, Group("g")), "admin consumer");

@@ -110,6 +110,10 @@ pub(super) fn survey(judge: &mut Judge<'_>, command: &SurveyCommand) -> Ruling {
         | SurveyCommand::Bytes { .. }
         | SurveyCommand::Space { .. } => needs(judge, Describe, Cluster),
         SurveyCommand::Groups { .. }
+        | SurveyCommand::Behind { .. }
+        | SurveyCommand::Call(_)
+        | SurveyCommand::Listen
+        | SurveyCommand::Respond(..)
         | SurveyCommand::Hold { .. }
         | SurveyCommand::Remote { .. } => broker_only(judge),
     }

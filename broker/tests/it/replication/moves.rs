@@ -20,7 +20,7 @@ use crate::trio::{TP, Trio, WALL_MS, id};
 const RATE: u64 = 100_000;
 
 impl Trio {
-    fn aim(&mut self, target: Option<&[usize]>, throttle: Option<u64>) {
+    pub(super) fn aim(&mut self, target: Option<&[usize]>, throttle: Option<u64>) {
         let target = target.map(|nodes| nodes.iter().copied().map(id).collect());
         self.decide(ReplicaCommand::Reassign(Targets {
             each: vec![(TP, target)],
@@ -30,7 +30,7 @@ impl Trio {
     }
 
     /// Writes 100 batches to the partition that has the number of its leader.
-    fn fill(&mut self, node: usize) {
+    pub(super) fn fill(&mut self, node: usize) {
         for _ in 0..100 {
             let wanted = Append {
                 partition: PartitionId::new(id(node).get()),
@@ -62,7 +62,7 @@ impl Trio {
         }]));
     }
 
-    fn throttle(&mut self, side: &str, (node, rate): (usize, u64), replicas: &str) {
+    pub(super) fn throttle(&mut self, side: &str, (node, rate): (usize, u64), replicas: &str) {
         let (broker, topic) = (
             ConfigResource::Broker(Some(id(node))),
             ConfigResource::Topic("t".to_owned()),
