@@ -63,16 +63,16 @@ export const useAsk = <T>(path: string | null, seconds = 5) =>
 
 export interface Cluster {
   cluster: string; name: string; colour: string | null; production: boolean; alerts: number; kafka: string; broker: number; version: string
-  console: string; uptime_seconds: number; data_directory: string | null; cores: number; topics: number; partitions: number
+  console: string; uptime_seconds: number; data_directory: string | null; cores: number; topics: number; partitions: number; brokers: { id: number }[]
 }
 export interface Page<T> { items: T[]; total: number; of: number; next: number | null }
 export interface List<T> { items: T[]; total: number }
 export interface Topic {
-  name: string; internal: boolean; partitions: number; records: number; size_bytes: number; newest: string | null; groups: number | null
+  name: string; internal: boolean; partitions: number; unknown_partitions: number; records: number; size_bytes: number; newest: string | null; groups: number | null
   records_in_per_second: number | null; bytes_in_per_second: number | null; bytes_out_per_second: number | null; may?: Right[]
 }
 export interface Partition {
-  partition: number; leader: number | null; core: number | null; start: number | null; end: number | null; size_bytes: number | null; newest: string | null
+  partition: number; leader: number | null; replicas: number[]; in_sync: number[]; core: number | null; start: number | null; end: number | null; size_bytes: number | null; newest: string | null
 }
 export interface Config { name: string; value: string | null; source: string; default: string | null; about: string; changes: 'now' | 'at start' }
 export interface Lag {
@@ -136,3 +136,24 @@ export interface AuditEvent {
   seq: number; time: string; principal: string; address: string; action: string; resource: string; result: 'allowed' | 'denied' | 'failed'; rule: string; detail?: string; count: number
 }
 export interface AuditEvents { items: AuditEvent[]; next: number | null }
+export interface Node {
+  id: number; host: string; port: number; rack: string | null; state: string; since: string | null; role: string; duty: string
+  leaders: number; replicas: number; in_sync: number; lag: number; disk_used_bytes: number | null; disk_free_bytes: number | null
+}
+export interface WeakPartition {
+  topic: string; partition: number; state: string; leader: number | null; replicas: number[]; in_sync: number[]; behind: { broker: number; reason: string | null }[]
+}
+export interface Move { topic: string; partition: number; from: number[]; to: number[]; waits_for: number[]; throttle: number | null }
+export interface Status {
+  broker: number; controller: number | null; voters: number[]; nodes: Node[]; below_strength: WeakPartition[]; problems: { what: string; fix: string }[]
+  partitions: { total: number; not_preferred: number; offline: number; below_minimum: number; damaged: number; under_replicated: number }
+  moves: { partitions: number; bytes_left: number | null; seconds_left: number | null; items: Move[] }
+}
+export interface Turn { time: string; broker: number | null; state: string; controller?: number | null; voters?: number[] }
+export type Fault = 'pause' | 'kill' | 'cut' | 'slow_disk'
+export interface FaultRun {
+  id: string; time: string; by: string; fault: Fault; broker: number; peer: number | null; delay_ms: number | null; seconds: number
+  state: 'running' | 'recovering' | 'recovered' | 'not_recovered'; elapsed_seconds: number | null
+  detection_seconds: number | null; failover_seconds: number | null; recovery_seconds: number | null
+}
+export interface GameDay { armed: boolean; armed_by: string | null; armed_until: string | null; may: boolean; runs: FaultRun[] }

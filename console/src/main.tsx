@@ -27,6 +27,7 @@ const page = (path: string, component: RouteComponent) => createRoute({ getParen
 const tree = root.addChildren([
   page('/', Overview), page('/latency', Latency), page('/topics', Topics), page('/topics/$topic', Topic), page('/groups', Groups),
   page('/groups/$group', Group), page('/cores', later(() => import('./pages/Cores'), 'Cores')), page('/alerts', later(() => import('./pages/Alerts'), 'Alerts')), page('/doctor', later(() => import('./pages/Doctor'), 'Doctor')), page('/bench', later(() => import('./pages/Bench'), 'Bench')), page('/events', later(() => import('./pages/Events'), 'Events')), page('/configuration', later(() => import('./pages/Configuration'), 'Configuration')), page('/api', later(() => import('./pages/Api'), 'Api')),
+  page('/cluster', later(() => import('./pages/Cluster'), 'Cluster')), page('/game-day', later(() => import('./pages/GameDay'), 'GameDay')),
   page('/security', later(() => import('./pages/Security'), 'Security')),
 ])
 const router = createRouter({

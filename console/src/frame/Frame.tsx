@@ -7,20 +7,23 @@ import { clock, duration } from '../format'
 import { Icon, type Sign } from '../parts/Icon'
 import { Locked } from '../parts/said'
 import { Account } from './Account'
+import { isGrave, useHasPeers, useStatus } from './cluster'
 import { Find } from './Find'
 import { useMay, useMe } from './me'
 import { Preferences } from './Preferences'
 import { ranges, useView } from './view'
 
-export interface Place { to: string; name: string; sign: Sign; key: string; needs?: Right }
+export interface Place { to: string; name: string; sign: Sign; key: string; needs?: Right; needsPeers?: boolean }
 const places: Place[][] = [
   [{ to: '/', name: 'Overview', sign: 'overview', key: 'o' }, { to: '/latency', name: 'Latency', sign: 'latency', key: 'l', needs: 'DESCRIBE' }],
   [{ to: '/topics', name: 'Topics', sign: 'topics', key: 't' }, { to: '/groups', name: 'Groups', sign: 'groups', key: 'g' }],
   [
+    { to: '/cluster', name: 'Cluster', sign: 'cluster', key: 'n', needs: 'DESCRIBE' },
     { to: '/cores', name: 'Cores and storage', sign: 'cores', key: 'c', needs: 'DESCRIBE' },
     { to: '/alerts', name: 'Alerts', sign: 'alerts', key: 'w', needs: 'DESCRIBE' },
     { to: '/doctor', name: 'Doctor', sign: 'doctor', key: 'd', needs: 'DESCRIBE' },
     { to: '/bench', name: 'Bench', sign: 'bench', key: 'b', needs: 'DESCRIBE' },
+    { to: '/game-day', name: 'Game day', sign: 'game', key: 'f', needs: 'DESCRIBE', needsPeers: true },
     { to: '/events', name: 'Events', sign: 'events', key: 'e' },
     { to: '/configuration', name: 'Configuration', sign: 'configuration', key: 's', needs: 'DESCRIBE_CONFIGS' },
     { to: '/security', name: 'Security', sign: 'security', key: 'u' },
@@ -32,7 +35,8 @@ const places: Place[][] = [
 export function usePlaces(): Place[][] {
   const may = useMay()
   const hasLogins = Boolean(useMe()?.user)
-  return places.map((group) => group.filter((place) => (place.needs ? may(place.needs) : place.to !== '/security' || hasLogins)))
+  const hasPeers = useHasPeers()
+  return places.map((group) => group.filter((place) => (hasPeers || !place.needsPeers) && (place.needs ? may(place.needs) : place.to !== '/security' || hasLogins)))
 }
 
 const rangeNames: Record<string, string> = { '15m': 'Last 15 min', '1h': 'Last hour', '6h': 'Last 6 hours', '1d': 'Last day', '7d': 'Last 7 days' }
@@ -68,7 +72,9 @@ function Status({ cluster, isLost }: { cluster: Cluster | undefined; isLost: boo
   const { t } = useTranslation()
   const health = useAsk<Health>('health/ready', 5)
   const failed = health.data?.checks.filter((check) => !check.ok) ?? []
-  const [mood, said] = isLost ? ['bad', t('does not answer')] : health.data?.ok === false ? ['warn', failed[0]?.found ?? t('Not ready')] : ['', t('Serving')]
+  const status = useStatus()
+  const [mood, said] = isLost ? ['bad', t('does not answer')] : health.data?.ok === false ? ['warn', failed[0]?.found ?? t('Not ready')]
+    : status && isGrave(status) ? ['bad', t('Impaired')] : status?.problems.length ? ['warn', t('Weakened')] : ['', t('Serving')]
   return (
     <div className="cluster" data-colour={cluster?.colour ?? undefined}>
       <i className={`dot ${mood}`} /><b translate="no">{cluster?.name ?? 'RapidMQ'}</b>
@@ -81,6 +87,7 @@ function Status({ cluster, isLost }: { cluster: Cluster | undefined; isLost: boo
 function Side({ cluster }: { cluster: Cluster | undefined }) {
   const { t } = useTranslation()
   const shown = usePlaces()
+  const problems = useStatus()?.problems.length ?? 0
   const here = useRouterState({ select: (state) => state.location.pathname })
   const isHere = (to: string) => (to === '/' ? here === '/' : here === to || here.startsWith(`${to}/`))
   return (
@@ -92,12 +99,13 @@ function Side({ cluster }: { cluster: Cluster | undefined }) {
               <Link to={place.to} aria-current={isHere(place.to) ? 'page' : undefined} title={t(place.name)}>
                 <Icon of={place.sign} /><span>{t(place.name)}</span>
                 {place.to === '/alerts' && (cluster?.alerts ?? 0) > 0 && <em className="warn">{cluster?.alerts}</em>}
+                {place.to === '/cluster' && problems > 0 && <em className="warn">{problems}</em>}
               </Link>
             </li>
           ))}
         </ul>
       ))}
-      {cluster && <footer className="small muted">{t('Version {{version}}', { version: cluster.version })}<br />{t('Up {{time}}', { time: duration(cluster.uptime_seconds) })}</footer>}
+      {cluster && <footer className="small muted">{cluster.brokers.length > 1 && <>{t('Broker {{id}}', { id: cluster.broker })}<br /></>}{t('Version {{version}}', { version: cluster.version })}<br />{t('Up {{time}}', { time: duration(cluster.uptime_seconds) })}</footer>}
     </nav>
   )
 }

@@ -4,6 +4,7 @@ import { Link } from '@tanstack/react-router'
 import { useState } from 'react'
 import { useTranslation } from 'react-i18next'
 import { ask, useAsk, type Alert, type Alerts as All, type Failure, type List, type Rule, type Sink } from '../api'
+import { OneBroker } from '../parts/brokers'
 import { useMay } from '../frame/me'
 import { useTell } from '../frame/toasts'
 import { useView } from '../frame/view'
@@ -23,7 +24,7 @@ export function Alerts() {
   const tab = (view.tab ?? 'now') as Tab
   return (
     <>
-      <div className="head" style={{ marginBlockEnd: 4 }}><h1>{t('Alerts')}</h1></div>
+      <div className="head" style={{ marginBlockEnd: 4 }}><OneBroker title={t('Alerts')} /></div>
       <nav className="tabs" aria-label={t('Parts of the page')}>
         {Object.entries(tabs).filter(([key]) => key !== 'sinks' || seesSinks).map(([key, title]) => (
           <Link key={key} to="/alerts" search={(key === 'now' ? {} : { tab: key }) as never} activeOptions={{ exact: true, includeSearch: true }} aria-current={key === tab ? 'page' : undefined}>{t(title)}</Link>

@@ -4,6 +4,7 @@ import { Link } from '@tanstack/react-router'
 import { useState, type FormEvent } from 'react'
 import { useTranslation } from 'react-i18next'
 import { ask, query, useAsk, type Benchmark, type Failure, type List, type Load, type Measured, type MeasuredLoad, type Problem, type Scale } from '../api'
+import { OneBroker } from '../parts/brokers'
 import { useMay } from '../frame/me'
 import { useView } from '../frame/view'
 import { bytes, clock, count, decimal, duration, percent, short } from '../format'
@@ -28,7 +29,7 @@ export function Bench() {
   const chosen = items?.find((run) => String(run.id) === view.run) ?? (tab === 'runs' ? items?.[0] : items?.find((run) => run.loads > 1))
   return (
     <>
-      <div className="head" style={{ marginBlockEnd: 4 }}><h1>{t('Bench')}</h1></div>
+      <div className="head" style={{ marginBlockEnd: 4 }}><OneBroker title={t('Bench')} /></div>
       <nav className="tabs" aria-label={t('Parts of the page')}>
         {Object.entries(tabs).map(([key, title]) => (
           <Link key={key} to="/bench" search={(key === 'runs' ? {} : { tab: key }) as never} activeOptions={{ exact: true, includeSearch: true }} aria-current={key === tab ? 'page' : undefined}>{t(title)}</Link>

@@ -1,6 +1,8 @@
 // How the data cores share the work, and what the device does.
 import { useTranslation } from 'react-i18next'
-import { useAsk, type Core, type List } from '../api'
+import { query, useAsk, type Core, type List } from '../api'
+import { useChosenBroker } from '../frame/cluster'
+import { OneBroker } from '../parts/brokers'
 import { bytes, count, decimal, duration, percent } from '../format'
 import { Chart, Spark } from '../parts/Chart'
 import { Amount, Answered } from '../parts/said'
@@ -9,10 +11,11 @@ import { newest, Tile, useHistory } from './Overview'
 
 export function Cores() {
   const { t } = useTranslation()
-  const cores = useAsk<List<Core>>('v1/cores', 2)
+  const broker = useChosenBroker()
+  const cores = useAsk<List<Core>>(`v1/cores${query({ broker })}`, 2)
   const rows = cores.data?.items
   const busy = (core: Core) => `cores/${core.core}/busy_share`
-  const { data, values } = useHistory([...(rows ?? []).slice(0, 64).map(busy), 'device_write_p99_seconds', 'cpu_cores', 'connections', 'disk_free_bytes'])
+  const { data, values } = useHistory([...(rows ?? []).slice(0, 64).map(busy), 'device_write_p99_seconds', 'cpu_cores', 'connections', 'disk_free_bytes'], 2, broker)
   const shares = (rows ?? []).map((core) => newest(values(busy(core))) ?? 0)
   const most = Math.max(...shares, 0)
   const balance = most > 0.01 ? shares.reduce((sum, one) => sum + one, 0) / shares.length / most : null
@@ -22,7 +25,7 @@ export function Cores() {
   const hits = (core: Core) => (core.log_reads_total ? 1 - core.log_read_misses_total / core.log_reads_total : null)
   return (
     <div className="stack">
-      <h1>{t('Cores and storage')}</h1>
+      <OneBroker title={t('Cores and storage')} canChoose />
       <section className="panel">
         <dl className="tiles">
           <Tile name={t('Balance')} figure={balance === null ? null : [decimal(balance), '']}>{balance === null ? t('hardly any work') : balance < 0.7 ? t('one core has much more to do than the others') : t('the cores share the work well')}</Tile>

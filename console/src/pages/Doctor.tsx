@@ -2,6 +2,7 @@
 import { useState } from 'react'
 import { useTranslation } from 'react-i18next'
 import { Failure, useAsk, type Finding, type Health, type List, type Problem } from '../api'
+import { OneBroker } from '../parts/brokers'
 import { useMay } from '../frame/me'
 import { home } from '../home'
 import { Icon } from '../parts/Icon'
@@ -32,7 +33,7 @@ export function Doctor() {
   return (
     <div className="stack">
       <div className="head" style={{ margin: 0 }}>
-        <h1>{t('Doctor')}</h1>
+        <OneBroker title={t('Doctor')} />
         <span className="muted grow" role="status">{all ? (bad ? t('{{count, number}} findings', { count: bad }) : t('All is well.')) : t('Looking…')}</span>
         <button type="button" className="btn" onClick={() => void doctor.refetch()}>{t('Look again')}</button>
         {may('ALTER') && <button type="button" className="btn" onClick={() => void bundle()} title={t('Configuration, metrics, alerts and log, without records and secrets.')}>{t('Archive for support')}</button>}

@@ -2,6 +2,7 @@
 import { useQueryClient } from '@tanstack/react-query'
 import { useTranslation } from 'react-i18next'
 import { ask, query, useAsk, type Change, type Failure, type List, type LogEvent } from '../api'
+import { OneBroker } from '../parts/brokers'
 import { useMay } from '../frame/me'
 import { useTell } from '../frame/toasts'
 import { useView } from '../frame/view'
@@ -17,7 +18,7 @@ export function Events() {
   const [view, set] = useView()
   const tell = useTell()
   const client = useQueryClient()
-  const events = useAsk<List<LogEvent>>(!readsLog ? null : `v1/events${query({ level: view.level ?? 'info' })}`, 2)
+  const events = useAsk<List<LogEvent>>(!readsLog ? null : `v1/events${query({ level: view.level ?? 'info', broker: view.broker })}`, 2)
   const changes = useAsk<List<Change>>('v1/changes')
   const wanted = (view.q ?? '').toLowerCase()
   const rows = events.data?.items.filter((event) => JSON.stringify(event).toLowerCase().includes(wanted)).reverse()
@@ -33,7 +34,7 @@ export function Events() {
   const fields = (event: LogEvent) => Object.entries(event.fields).map(([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`).join(' ')
   return (
     <div className="stack">
-      <h1>{t('Events')}</h1>
+      <OneBroker title={t('Events')} canChoose={readsLog} />
       {(changes.data?.items.length ?? 0) > 0 && (
         <section className="panel"><header><h2>{t('Changed over HTTP')}</h2></header>
           <Table name={t('Changes')} rows={changes.data?.items.slice(0, 10)} keyOf={(change) => change.id} columns={[

@@ -1,7 +1,9 @@
 // How long durable appends take: every second a column, the darker the more of them.
 import { useEffect, useRef, useState } from 'react'
 import { useTranslation } from 'react-i18next'
-import { useAsk, type Latency as Answer, type List, type Slow } from '../api'
+import { query, useAsk, type Latency as Answer, type List, type Slow } from '../api'
+import { useChosenBroker } from '../frame/cluster'
+import { OneBroker } from '../parts/brokers'
 import { useRange } from '../frame/view'
 import { clock, count, decimal, duration, span } from '../format'
 import { Chart } from '../parts/Chart'
@@ -37,10 +39,11 @@ export function Latency() {
   const { t } = useTranslation()
   const { from, seconds } = useRange()
   const shown = Math.min(seconds, 900)
-  const latency = useAsk<Answer>('v1/latency?from=-15m', 2)
+  const broker = useChosenBroker()
+  const latency = useAsk<Answer>(`v1/latency${query({ from: '-15m', broker })}`, 2)
   const canvas = useRef<HTMLCanvasElement>(null)
   const [second, pick] = useState<string | null>(null)
-  const { data, values } = useHistory(['append_p50_seconds', 'append_p99_seconds', 'append_p999_seconds'])
+  const { data, values } = useHistory(['append_p50_seconds', 'append_p99_seconds', 'append_p999_seconds'], 2, broker)
   useEffect(() => {
     if (canvas.current && latency.data) paint(canvas.current, latency.data, shown)
   }, [latency.data, shown])
@@ -58,7 +61,7 @@ export function Latency() {
   const tile = (name: string) => { const value = newest(values(name)); return value === null ? null : span(value) }
   return (
     <div className="stack">
-      <h1>{t('Latency')}</h1>
+      <OneBroker title={t('Latency')} canChoose />
       <Answered error={latency.error} retry={latency.refetch}>
         <section className="panel">
           <dl className="tiles">
@@ -90,7 +93,7 @@ export function Latency() {
 function Slowest() {
   const { t } = useTranslation()
   const { from } = useRange()
-  const slowest = useAsk<List<Slow>>(`v1/latency/slowest?from=${from}`, 5)
+  const slowest = useAsk<List<Slow>>(`v1/latency/slowest${query({ from, broker: useChosenBroker() })}`, 5)
   const items = slowest.data?.items.slice(0, 8)
   const share = (part: number, whole: number) => `${Math.max(0.5, (part / whole) * 100)}%`
   return (

@@ -2,7 +2,8 @@
 import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import { useTranslation } from 'react-i18next'
-import { query, useAsk, type Group, type Health, type History, type List, type LogEvent, type Page, type Topic } from '../api'
+import { query, useAsk, type Group, type Health, type History, type List, type LogEvent, type Page, type Status, type Topic } from '../api'
+import { isGrave, useHasPeers, useStatus } from '../frame/cluster'
 import { useMay, useMe } from '../frame/me'
 import { useRange } from '../frame/view'
 import { bytes, clock, decimal, duration, percent, short, size, span } from '../format'
@@ -18,10 +19,10 @@ const series = [
 ]
 
 /** Values over time; a name that has none yet gives an empty list. */
-export function useHistory(names: string[], seconds = 2): { data: History | undefined; values: (name: string) => (number | null)[] } {
+export function useHistory(names: string[], seconds = 2, broker?: string): { data: History | undefined; values: (name: string) => (number | null)[] } {
   const { from } = useRange()
   const asked = names.map((name) => `&series=${encodeURIComponent(name)}`).join('')
-  const { data } = useAsk<History>(names.length ? `v1/history?from=${from}${asked}` : null, seconds)
+  const { data } = useAsk<History>(names.length ? `v1/history${query({ from, broker })}${asked}` : null, seconds)
   return { data, values: (name) => data?.series[name] ?? [] }
 }
 
@@ -34,7 +35,10 @@ export function Tile({ name, figure, children }: { name: string; figure: [string
 
 export function Traffic() {
   const { t } = useTranslation()
-  const { data, values } = useHistory(series)
+  const hasPeers = useHasPeers()
+  const scope = hasPeers ? 'cluster/' : ''
+  const history = useHistory(series.map((name) => scope + name))
+  const [data, values] = [history.data, (name: string) => history.values(scope + name)]
   const figure = <T,>(name: string, show: (value: number) => T) => {
     const value = newest(values(name))
     return value === null ? null : show(value)
@@ -50,8 +54,8 @@ export function Traffic() {
         <Tile name={t('Records in')} figure={figure('records_in_per_second', (value) => [short(Math.round(value)), '/s'])}>{t('{{size}}/s', { size: bytes(newest(values('bytes_in_per_second')) ?? 0) })}</Tile>
         <Tile name={t('Bytes out')} figure={figure('bytes_out_per_second', (value) => { const [number, unit] = size(value); return [number, `${unit}/s`] })}>{hits !== null && t('{{share}} of reads from memory', { share: percent(hits) })}</Tile>
         <Tile name={t('Durable append, p99')} figure={figure('append_p99_seconds', span)}>{worst > 0 && t('worst {{time}}', { time: duration(worst) })}</Tile>
-        <Tile name={t('Memory')} figure={figure('memory_bytes', size)} />
-        <Tile name={t('Disk, free')} figure={figure('disk_free_bytes', size)} />
+        <Tile name={t('Memory')} figure={figure('memory_bytes', size)}>{hasPeers && t('all brokers')}</Tile>
+        <Tile name={t('Disk, free')} figure={figure('disk_free_bytes', size)}>{hasPeers && t('on the fullest broker')}</Tile>
       </dl>
       <div className="charts">
         <Chart title={t('Traffic')} unit={t('MB/s')} from={data?.from} step={step} show={decimal} lines={mega([[t('in'), 'bytes_in_per_second'], [t('out'), 'bytes_out_per_second']])} />
@@ -67,6 +71,17 @@ function Warnings() {
     <div className="notice" role="status" key={check.check}>
       <span className="warn"><Icon of="warn" /></span>
       <span className="grow" translate="no"><b className="strong">{check.found}</b> <span className="muted">{check.fix}</span></span>
+    </div>
+  ))
+}
+
+/** The problems of the cluster, each with its remedy. */
+export function Problems({ status }: { status: Status | undefined }) {
+  const mood = status && isGrave(status) ? 'bad' : 'warn'
+  return status?.problems.map((problem, at) => (
+    <div className={at === 0 ? `notice ${mood === 'bad' ? mood : ''}` : 'notice'} role="status" key={problem.fix + at}>
+      <span className={at === 0 ? mood : 'warn'}><Icon of={at === 0 ? mood : 'warn'} /></span>
+      <span className="grow" translate="no"><b className="strong">{problem.what}</b> <span className="muted">{problem.fix}</span></span>
     </div>
   ))
 }
@@ -136,12 +151,14 @@ function News() {
 export function Overview() {
   const topics = useAsk<Page<Topic>>('v1/topics?limit=1&sort=-records')
   const may = useMay()
-  // The first steps are commands without a login.
-  const isNew = !useMe()?.user && topics.data && !topics.data.items.some((topic) => topic.records > 0)
+  const status = useStatus()
+  // The first steps are commands without a login. A topic whose leaders do not answer may have records.
+  const isNew = !useMe()?.user && topics.data && !topics.data.items.some((topic) => topic.records > 0 || topic.unknown_partitions > 0)
   return (
     <div className="stack">
       <h1 className="unseen">{useTranslation().t('Overview')}</h1>
       <Warnings />
+      <Problems status={status} />
       {isNew ? <First /> : topics.data?.of === 0 && !may('DESCRIBE') ? <section className="panel"><Locked /></section> : (
         <>{may('DESCRIBE') && <Traffic />}<Behind />{may('ALTER') ? <div className="halves"><Busiest /><News /></div> : <Busiest />}</>
       )}

@@ -4,9 +4,11 @@ import { Link, useNavigate, useParams } from '@tanstack/react-router'
 import { useState } from 'react'
 import { useTranslation } from 'react-i18next'
 import { ask, useAsk, type Changed, type Config, type Entry, type List, type Partition, type Right, type Topic as Row } from '../api'
+import { useHasPeers } from '../frame/cluster'
 import { useTell } from '../frame/toasts'
 import { useView } from '../frame/view'
 import { ago, bytes, duration, percent, short } from '../format'
+import { Replicas } from '../parts/brokers'
 import { Dialog, Field } from '../parts/Dialog'
 import { usePlan } from '../parts/plan'
 import { Amount, Answered, Command, Locked, Plan, Refusal } from '../parts/said'
@@ -36,6 +38,7 @@ export function Topic() {
   const locked = (right: Right) => row?.name === name && !may(right) && <section className="panel"><Locked needs={`${right} topic`} /></section>
   const facts = row && [
     t('{{count}} partitions', { count: row.partitions }), t('{{count, number}} records', { count: row.records }), bytes(row.size_bytes),
+    row.unknown_partitions > 0 && t('{{count}} partitions not known', { count: row.unknown_partitions }),
     row.records_in_per_second !== null && `${short(row.records_in_per_second)}/s`,
     retention > 0 ? t('keeps {{time}}', { time: duration(retention / 1000) }) : retention < 0 && t('keeps everything'),
   ].filter(Boolean).join(' · ')
@@ -91,6 +94,7 @@ function Delete({ path, name, onClose }: { path: string; name: string; onClose: 
 function Partitions({ may, path, name }: { may: (right: Right) => boolean; path: string; name: string }) {
   const { t } = useTranslation()
   const partitions = useAsk<List<Partition>>(`${path}/partitions`)
+  const replicas = useHasPeers() ? [{ title: t('Replicas'), show: (row: Partition) => <Replicas all={row.replicas} inSync={row.in_sync} /> }] : []
   const [action, act] = useState<'add' | 'purge' | null>(null)
   const rows = partitions.data?.items
   const whole = Math.max(1, (rows ?? []).reduce((sum, row) => sum + (row.size_bytes ?? 0), 0))
@@ -105,12 +109,13 @@ function Partitions({ may, path, name }: { may: (right: Right) => boolean; path:
           { title: t('Partition'), number: true, show: (row) => <Link to="/topics/$topic" params={{ topic: name }} search={{ partitions: String(row.partition) } as never}>{row.partition}</Link> },
           { title: t('Core'), number: true, show: (row) => <Amount of={row.core} /> },
           { title: t('Leader'), number: true, show: (row) => <Amount of={row.leader} /> },
+          ...replicas,
           { title: t('First offset'), number: true, show: (row) => <Amount of={row.start} /> },
           { title: t('Next offset'), number: true, show: (row) => <Amount of={row.end} /> },
           { title: t('Records'), number: true, show: (row) => <Amount of={row.end === null || row.start === null ? null : row.end - row.start} /> },
           { title: t('Size'), number: true, show: (row) => <Amount of={row.size_bytes} show={bytes} /> },
           { title: t('Share'), show: (row) => <span className="bar"><progress className="meter" style={{ width: 88 }} max={whole} value={row.size_bytes ?? 0} aria-label={t('Share')} /><small className="muted">{percent((row.size_bytes ?? 0) / whole)}</small></span> },
-          { title: t('Newest'), number: true, show: (row) => ago(row.newest) },
+          { title: t('Newest'), number: true, show: (row) => (row.end === null ? <Amount of={null} /> : ago(row.newest)) },
         ]} />
       </Answered>
       {action === 'add' && <Add path={path} name={name} present={rows?.length ?? 1} onClose={() => act(null)} />}

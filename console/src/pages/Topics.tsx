@@ -7,6 +7,7 @@ import { ask, query, useAsk, type Page, type Topic } from '../api'
 import { useTell } from '../frame/toasts'
 import { useView } from '../frame/view'
 import { ago, bytes, count } from '../format'
+import { Total } from '../parts/brokers'
 import { Dialog, Field } from '../parts/Dialog'
 import { Amount, Answered, Command } from '../parts/said'
 import { Filter, Pages, Table, type Column } from '../parts/Table'
@@ -22,12 +23,12 @@ export function Topics() {
   const columns: Column<Topic>[] = [
     { title: t('Name'), sort: 'name', show: (topic) => <Link to="/topics/$topic" params={{ topic: topic.name }} translate="no">{topic.name}</Link> },
     { title: t('Partitions'), number: true, sort: 'partitions', show: (topic) => count(topic.partitions) },
-    { title: t('Records'), number: true, sort: 'records', show: (topic) => count(topic.records) },
+    { title: t('Records'), number: true, sort: 'records', show: (topic) => <Total of={topic}>{count(topic.records)}</Total> },
     { title: t('Records/s'), number: true, show: (topic) => <Amount of={topic.records_in_per_second} why={t('measured after a few seconds')} /> },
     { title: t('In'), number: true, sort: 'bytes_in_per_second', show: (topic) => <Amount of={topic.bytes_in_per_second} show={rate} why={t('measured after a few seconds')} /> },
     { title: t('Out'), number: true, show: (topic) => <Amount of={topic.bytes_out_per_second} show={rate} why={t('measured after a few seconds')} /> },
-    { title: t('Size'), number: true, sort: 'size_bytes', show: (topic) => bytes(topic.size_bytes) },
-    { title: t('Newest'), number: true, sort: 'newest', show: (topic) => ago(topic.newest) },
+    { title: t('Size'), number: true, sort: 'size_bytes', show: (topic) => <Total of={topic}>{bytes(topic.size_bytes)}</Total> },
+    { title: t('Newest'), number: true, sort: 'newest', show: (topic) => (topic.newest === null && topic.unknown_partitions > 0 ? <Amount of={null} /> : ago(topic.newest)) },
     { title: t('Groups'), number: true, sort: 'groups', show: (topic) => <Amount of={topic.groups} why={t('groups are being read')} /> },
   ]
   const said = topics.data ? t('{{shown, number}} of {{count, number}} topics', { shown: topics.data.total, count: topics.data.of }) : ''

@@ -26,7 +26,7 @@ function options(width: number, lines: string[], props: Pick<Props, 'show' | 'lo
     cursor: { sync: { key: together.key }, points: { size: 6 }, y: false, drag: { x: true, y: false } },
     scales: { y: props.log ? { distr: 3 } : { range: (_, __, max) => [0, (max || 1) * 1.1] } },
     axes: [
-      { ...text, grid: { show: false }, size: 24, space: 90, values: (_, all) => all.map((second) => clock(second * 1000).slice(-8, -3)) },
+      { ...text, grid: { show: false }, size: 24, space: 90, values: (_, all, __, ___, step) => all.map((second) => clock(second * 1000).slice(-8, step < 60 ? undefined : -3)) },
       { ...text, grid: { stroke: colour('--line'), width: 1 }, size: 56, space: 40, ...(props.log && { splits: powers }), values: (_, all) => all.map((value) => (value === null ? '' : props.show(value))) },
     ],
     series: [{}, ...lines.map((name, at) => ({ label: name, stroke: colour(colours[at % 6] ?? '--c1'), width: 1.5, points: { show: false } }))],

@@ -74,6 +74,7 @@ export function Roles() {
   const purposes: Record<string, string> = {
     admin: t('May do everything.'), operator: t('Manages topics and configuration, and reads no records.'), producer: t('Writes to every topic.'),
     consumer: t('Reads every topic, in any group.'), auditor: t('Sees what exists, and reads the audit log.'),
+    chaos: t('Is an operator, and runs game days.'),
   }
   const revoke = (role: string, name: string) => open(
     <Remove name={name} effect={t('{{name}} loses the role {{role}} at once.', { name, role })} command={`rapidmq role revoke ${quoted(role)} --from ${quoted(name)}`} onDone={() => change('DELETE', memberPath(role, name))} onClose={close} />,

@@ -8,7 +8,7 @@ import { Dialog, Field } from '../../parts/Dialog'
 import { Answered, Command } from '../../parts/said'
 import { Filter, Pages, Table, type Column } from '../../parts/Table'
 
-const builtIn = ['admin', 'operator', 'producer', 'consumer', 'auditor']
+const builtIn = ['admin', 'operator', 'producer', 'consumer', 'auditor', 'chaos']
 
 /** Sends a change and loads the lists again. */
 export function useChange() {

@@ -1,0 +1,1 @@
+import{R as e,c as t,o as n}from"./Table.js";var r=()=>e(`v1/cluster`,5).data,i=()=>(r()?.brokers.length??1)>1;function a(){let[n,r]=[i(),t()];return e(n&&r(`DESCRIBE`)?`v1/cluster/status`:null,5).data}var o=e=>e.controller===null||e.partitions.offline+e.partitions.below_minimum>0,s=()=>n()[0].broker;export{a,i,s as n,r,o as t};
