@@ -51,7 +51,9 @@ def main(address, seconds):
     """Writes and reads for so long."""
     end = time.time() + seconds
     new = [NewTopic(topic, partitions) for topic, (partitions, _) in TOPICS.items()]
-    for made in AdminClient({"bootstrap.servers": address}).create_topics(new).values():
+    # A client without a name would be destroyed before its request.
+    admin = AdminClient({"bootstrap.servers": address})
+    for made in admin.create_topics(new).values():
         made.exception()
     threads = [threading.Thread(target=produce, args=(address, end))]
     threads += [threading.Thread(target=consume, args=(address, end, *reader)) for reader in READERS]
