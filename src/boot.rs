@@ -270,6 +270,7 @@ pub(crate) fn serve(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Resul
 
 fn run(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Result<(), BootError> {
     let signals = StopSignals::catch(config.reloads.clone()).map_err(system("signal handlers"))?;
+    let feeder = faults::feed_during_start().map_err(system("thread for the watchdog"))?;
     let lock = DirectoryLock::acquire(&config.data_dir)?;
     let ready = config.ready_file.as_deref().map(ReadyFile::prepare);
     let mut ready = ready.transpose()?;
@@ -295,6 +296,7 @@ fn run(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Result<(), BootErr
     let published = ready
         .as_mut()
         .map_or(Ok(()), |ready| ready.publish(&ready::describe(&serving)));
+    drop(feeder);
     let supervisor = Supervisor::from_environment();
     if published.is_ok() {
         supervisor.ready();

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::fault::{Fault, Strike};
-use crossbeam_channel::{Receiver, Sender};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use rustix::process::{WaitOptions, wait};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGPIPE, SIGTERM};
 use signal_hook::flag;
@@ -25,7 +25,10 @@ use crate::clock;
 /// The variable that tells the successor of a killed process how many milliseconds to stay down.
 const DOWN_MS: &str = "GAME_DAY_DOWN_MS";
 
-/// How often a broker that is down feeds the supervisor's watchdog.
+/// The variable that marks the successor of a killed process. It holds the process id, because children inherit it.
+const SUCCESSOR: &str = "GAME_DAY_PID";
+
+/// How often a broker that is down or starts again feeds the supervisor's watchdog.
 const FEEDING: Duration = Duration::from_millis(250);
 
 /// The orders of the gateway, and the fault that they have led to.
@@ -140,6 +143,31 @@ pub(crate) fn stay_down() {
     drop(replace_process(None));
 }
 
+/// After a kill, feeds the watchdog until the result is dropped. The supervisor saw no exit, so its timer runs during the recovery.
+///
+/// # Errors
+/// The thread cannot be started.
+pub(super) fn feed_during_start() -> std::io::Result<Option<Sender<()>>> {
+    if !is_successor() {
+        return Ok(None);
+    }
+    let supervisor = Supervisor::from_environment();
+    let (starting, started) = crossbeam_channel::bounded::<()>(0);
+    let thread = std::thread::Builder::new().name("rapidmq-feed".to_owned());
+    thread.spawn(move || {
+        supervisor.feed();
+        while started.recv_timeout(FEEDING) == Err(RecvTimeoutError::Timeout) {
+            supervisor.feed();
+        }
+    })?;
+    Ok(Some(starting))
+}
+
+fn is_successor() -> bool {
+    let marked = std::env::var_os(SUCCESSOR).and_then(|pid| pid.to_str()?.parse::<u32>().ok());
+    marked == Some(std::process::id())
+}
+
 /// Runs the same command line in this process. The kernel ends all other threads and closes files and sockets, as after SIGKILL.
 fn replace_process(down: Option<Duration>) -> std::io::Result<Infallible> {
     // The real path keeps the name of the process. The link still works after an upgrade has replaced the file.
@@ -148,7 +176,8 @@ fn replace_process(down: Option<Duration>) -> std::io::Result<Infallible> {
     let mut arguments = std::env::args_os();
     command
         .arg0(arguments.next().unwrap_or_default())
-        .args(arguments);
+        .args(arguments)
+        .env(SUCCESSOR, std::process::id().to_string());
     match down {
         Some(down) => command.env(DOWN_MS, down.as_millis().to_string()),
         None => command.env_remove(DOWN_MS),

@@ -2,7 +2,7 @@
 //!
 //! Owns: the messages `READY=1`, `STOPPING=1` and `WATCHDOG=1`, and when they are sent.
 //! Never: fails; without a supervisor it does nothing.
-//! Invariants: the watchdog is fed only while no core is stuck.
+//! Invariants: a broker that serves feeds the watchdog only while no core is stuck.
 //! Source: sd_notify(3), sd_watchdog_enabled(3).
 
 use std::ffi::OsStr;
