@@ -61,7 +61,7 @@ use directory::{Directory, Identity};
 pub(crate) use fatal::EXPELLED;
 use fatal::end_process;
 use faults::Faults;
-pub(crate) use faults::stay_down;
+pub(crate) use faults::{Sources, stay_down};
 use listeners::{Bound, Listener};
 use membership::Member;
 use notify::Supervisor;
@@ -84,6 +84,8 @@ pub(crate) struct ServeConfig {
     pub(crate) data_dir: PathBuf,
     /// Whether that directory goes with the process.
     pub(crate) is_temporary: bool,
+    /// Where these settings come from. A game day reads them again before a kill.
+    pub(crate) sources: Option<Arc<dyn Sources>>,
     /// The broker id, if the operator chose one. Otherwise it comes from the directory or from the cluster.
     pub(crate) broker_id: Option<BrokerId>,
     /// The invitation to join with, if the directory is new.
@@ -149,6 +151,7 @@ impl Default for ServeConfig {
         Self {
             data_dir: PathBuf::from("rapidmq-data"),
             is_temporary: false,
+            sources: None,
             broker_id: None,
             join: None,
             peer: PeerConfig::default(),

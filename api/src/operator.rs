@@ -205,8 +205,8 @@ pub trait Operator: Send + Sync {
     /// Inflicts a fault on this process, in place of any earlier one. `None` only ends that one.
     fn inflict(&self, strike: Option<Strike>);
 
-    /// Why this process could not start itself again after a kill.
-    fn restart_obstacle(&self) -> Option<&'static str>;
+    /// Why this process could not start itself again after a kill. It reads files, and may block for a second.
+    fn restart_obstacle(&self) -> Option<String>;
 
     /// The state of the listeners' protection.
     fn protection(&self) -> Protection;

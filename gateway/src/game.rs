@@ -162,8 +162,9 @@ fn check_recovery(desk: &Desk, plan: &Plan) -> Result<(), Problem> {
     };
     // A write that is held back looks like a stalled disk, and a long stall ends the process.
     let held_max = desk.limits.fence * 2 / 3;
-    let obstacle = match desk.operator.restart_obstacle() {
-        Some(why) if plan.fault() == Fault::Kill => format!("could not start again: {why}"),
+    let restart = (plan.fault() == Fault::Kill).then(|| desk.operator.restart_obstacle());
+    let obstacle = match restart.flatten() {
+        Some(why) => format!("could not start again: {why}"),
         _ if held > held_max => format!(
             "exits when a write stalls for {} s, so a pause or a delay can last {} s at most",
             desk.limits.fence.as_secs(),

@@ -6,6 +6,9 @@
 //! Source: docs/game-day.md#faults, ADR-0048; execve(2).
 
 use std::convert::Infallible;
+use std::ffi::CString;
+use std::fmt::Debug;
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::Command;
@@ -30,6 +33,15 @@ const SUCCESSOR: &str = "GAME_DAY_PID";
 
 /// How often a broker that is down or starts again feeds the supervisor's watchdog.
 const FEEDING: Duration = Duration::from_millis(250);
+
+/// How long the HTTP thread waits for a check of the settings, which may hang on a pipe or on DNS.
+const CHECK_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// The flags and files that a broker's settings come from.
+pub(crate) trait Sources: Debug + Send + Sync {
+    /// Reads them as a start would, and returns what is wrong with them.
+    fn find_mistake(&self) -> Option<String>;
+}
 
 /// The orders of the gateway, and the fault that they have led to.
 #[derive(Debug)]
@@ -116,8 +128,22 @@ pub(super) fn restart_obstacle(config: &ServeConfig) -> Option<&'static str> {
     }
 }
 
+/// Why the settings would not start this broker again. Files may have changed since its start.
+pub(super) fn settings_obstacle(sources: Arc<dyn Sources>) -> Option<String> {
+    let (sender, outcome) = crossbeam_channel::bounded(1);
+    let thread = std::thread::Builder::new().name("rapidmq-check".to_owned());
+    // Without the thread the channel closes, which refuses the kill too.
+    drop(thread.spawn(move || sender.send(sources.find_mistake()).is_ok()));
+    outcome
+        .recv_timeout(CHECK_WAIT_MAX)
+        .unwrap_or_else(|_| Some("its settings could not be read in time".to_owned()))
+}
+
 /// If this process succeeds a killed one, stays down for the rest of the fault and then starts the broker again.
 pub(crate) fn stay_down() {
+    if is_successor() {
+        restore_name();
+    }
     let down = std::env::var_os(DOWN_MS).and_then(|ms| ms.to_str()?.parse::<u32>().ok());
     let Some(down) = down else {
         return;
@@ -163,6 +189,16 @@ pub(super) fn feed_during_start() -> std::io::Result<Option<Sender<()>>> {
     Ok(Some(starting))
 }
 
+/// The kernel has named the process `exe`, after the link that it was started by.
+fn restore_name() {
+    let program = PathBuf::from(std::env::args_os().next().unwrap_or_default());
+    if let Some(name) = program.file_name()
+        && let Ok(name) = CString::new(name.as_bytes())
+    {
+        rustix::thread::set_name(&name).ok();
+    }
+}
+
 fn is_successor() -> bool {
     let marked = std::env::var_os(SUCCESSOR).and_then(|pid| pid.to_str()?.parse::<u32>().ok());
     marked == Some(std::process::id())
@@ -170,9 +206,8 @@ fn is_successor() -> bool {
 
 /// Runs the same command line in this process. The kernel ends all other threads and closes files and sockets, as after SIGKILL.
 fn replace_process(down: Option<Duration>) -> std::io::Result<Infallible> {
-    // The real path keeps the name of the process. The link still works after an upgrade has replaced the file.
-    let real = std::env::current_exe().ok().filter(|path| path.exists());
-    let mut command = Command::new(real.unwrap_or_else(|| PathBuf::from("/proc/self/exe")));
+    // This is the running program even after an upgrade has replaced its file with one that may not start.
+    let mut command = Command::new("/proc/self/exe");
     let mut arguments = std::env::args_os();
     command
         .arg0(arguments.next().unwrap_or_default())

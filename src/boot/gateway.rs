@@ -27,7 +27,7 @@ use serde_json::json;
 use shards::ListenError;
 
 use super::certificates::reload::Reloads;
-use super::faults::{self, Faults};
+use super::faults::{self, Faults, Sources};
 use super::listeners::Listener;
 use super::{BootError, ServeConfig, stall_limits};
 use crate::{logging, secrets};
@@ -74,6 +74,7 @@ struct Process {
     data_dir: PathBuf,
     faults: Sender<Option<Strike>>,
     restart_obstacle: Option<&'static str>,
+    sources: Option<Arc<dyn Sources>>,
     diagnose: fn(&Path, Option<&tls::Certificate>) -> Vec<Finding>,
 }
 
@@ -206,8 +207,9 @@ impl Operator for Process {
         self.faults.send(strike).ok();
     }
 
-    fn restart_obstacle(&self) -> Option<&'static str> {
-        self.restart_obstacle
+    fn restart_obstacle(&self) -> Option<String> {
+        let lasting = self.restart_obstacle.map(str::to_owned);
+        lasting.or_else(|| faults::settings_obstacle(self.sources.clone()?))
     }
 
     fn protection(&self) -> Protection {
@@ -330,6 +332,7 @@ fn told(
             data_dir: config.data_dir.clone(),
             faults: faults.sender.clone(),
             restart_obstacle: faults::restart_obstacle(config),
+            sources: config.sources.clone(),
             diagnose: http.diagnose,
         }),
     }

@@ -16,6 +16,7 @@ mod tests;
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker::BrokerConfig;
@@ -32,7 +33,7 @@ use crate::config::discovery::{Discovery, Source};
 use crate::config::{Endpoint, Origin, Settings};
 use crate::{logging, secrets};
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct Serve {
     /// Configuration file (TOML).
     #[arg(short, long, value_name = "FILE")]
@@ -48,7 +49,7 @@ pub(crate) struct Dev {
 }
 
 /// Flags that `serve` and `dev` share; each sets one configuration key.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 struct BrokerFlags {
     /// Directory that holds all data.
     #[arg(long, value_name = "DIR")]
@@ -136,6 +137,35 @@ impl BrokerFlags {
     }
 }
 
+impl Serve {
+    fn read_again(&self) -> Result<ServeConfig, Failure> {
+        let mut settings = Settings::defaults();
+        if let Some(path) = &self.config {
+            settings.read_file(path)?;
+        }
+        settings.read_environment(std::env::vars_os())?;
+        self.flags.apply(&mut settings)?;
+        logins::configure(serve_config(&settings)?, &settings)
+    }
+}
+
+impl boot::Sources for Serve {
+    fn find_mistake(&self) -> Option<String> {
+        // Reading a password hides the process, and a debuggable one must stay open.
+        let hidden = secrets::hide();
+        let failure = self.read_again().err();
+        drop(hidden.and_then(secrets::Hidden::undo));
+        // The further lines may quote the file.
+        let text = failure?.to_string();
+        Some(
+            text.lines()
+                .next()?
+                .trim_start_matches("error: ")
+                .to_owned(),
+        )
+    }
+}
+
 /// Runs `serve` until the process is told to stop.
 ///
 /// # Errors
@@ -152,6 +182,7 @@ pub(crate) fn serve(args: &Serve) -> Result<(), Failure> {
     args.flags.apply(&mut settings)?;
     let mut config = load(&settings)?;
     config.join = peers::token(args.flags.join.as_ref())?;
+    config.sources = Some(Arc::new(args.clone()));
     run_with_banner(&config, &settings, None)
 }
 
@@ -173,6 +204,10 @@ pub(crate) fn dev(args: &Dev) -> Result<(), Failure> {
     args.flags.apply(&mut settings)?;
     let mut config = load(&settings)?;
     config.join = peers::token(args.flags.join.as_ref())?;
+    config.sources = Some(Arc::new(Serve {
+        config: None,
+        flags: args.flags.clone(),
+    }));
     http::suit_a_developer(&mut config, &settings);
     if settings.origin("cores") == Origin::Default {
         config.cores_if_new = 1;
