@@ -31,7 +31,7 @@ use crate::ask::Ask;
 use crate::clock;
 use crate::desk::Desk;
 use crate::state::Phase;
-use crate::{routes, topics};
+use crate::{game, routes, topics};
 
 /// Parameters of one benchmark.
 pub(crate) const READ: &[&str] = &["as", "price"];
@@ -239,7 +239,10 @@ pub(crate) async fn start(ask: Ask) -> Result<Answer, Problem> {
             format!("benchmark {number} runs"),
         ));
     }
-    let serving = desk.state.serving();
+    let serving = desk
+        .state
+        .serving()
+        .filter(|_| !game::is_kill_pending(desk));
     let serving =
         serving.ok_or_else(|| Problem::new(STARTING, "the broker cannot take load yet"))?;
     let process = desk

@@ -135,6 +135,13 @@ fn is_own(desk: &Desk, broker: BrokerId) -> bool {
     desk.state.serving().is_some_and(|own| own.broker == broker)
 }
 
+/// Whether this process has begun its own kill.
+pub(crate) fn is_kill_pending(desk: &Desk) -> bool {
+    let (now, ledger) = (desk.uptime_ms(), desk.game.ledger.borrow());
+    let own = desk.game.inflicted.get().and_then(|id| ledger.run(id));
+    own.is_some_and(|run| run.plan.fault() == Fault::Kill && run.is_open(now))
+}
+
 pub(crate) fn handle_share(desk: &Rc<Desk>, theirs: News) -> News {
     merge(desk, theirs);
     news(desk)
@@ -189,6 +196,10 @@ pub(crate) fn handle_release(desk: &Desk, id: Id) {
 pub(crate) fn handle_begin(desk: &Rc<Desk>, id: Id) -> Result<News, Problem> {
     let plan = desk.game.ledger.borrow_mut().begin(desk.uptime_ms(), id)?;
     desk.game.inflicted.set(Some(id));
+    if plan.fault() == Fault::Kill {
+        // The successor would not know the process, and its load would go on.
+        desk.benchmarks.end();
+    }
     desk.operator.inflict(Some(Strike {
         fault: plan.fault(),
         lead: Duration::from_millis(LEAD_MS.into()),
