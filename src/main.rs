@@ -19,6 +19,7 @@ fn main() -> ExitCode {
     if let Some(code) = control::run_as_mdns_responder() {
         return code;
     }
+    boot::stay_down();
     let code = cli::run(&cli::parse());
     logging::flush();
     code

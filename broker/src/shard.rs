@@ -8,6 +8,8 @@
 mod admin;
 mod ahead;
 mod append;
+mod behind;
+mod calls;
 mod commit;
 mod confirm;
 mod control;
@@ -214,6 +216,7 @@ pub struct Shard {
     joins: Joins,
     relays: Relays,
     marker_hold: Option<TimerId>,
+    calls: calls::Calls,
     deadlines: Deadlines<Due>,
     retries: Retries,
     proposals: Proposals,
@@ -268,6 +271,7 @@ impl Shard {
             joins: Joins::default(),
             relays: Relays::default(),
             marker_hold: None,
+            calls: calls::Calls::default(),
             deadlines: Deadlines::default(),
             retries: Retries::default(),
             routes: None,

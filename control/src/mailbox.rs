@@ -32,6 +32,10 @@ pub(crate) enum Mail {
     Attach(Vec<Arc<dyn CorePort>>),
     /// mDNS names an address for each of these brokers. It comes twice a second at most.
     Sighted(BTreeMap<BrokerId, SocketAddr>),
+    /// A fault of a game day begins. A pause lasts until the sender of the channel is gone.
+    Inflict(api::fault::Fault, Receiver<()>),
+    /// That fault ends.
+    Lift,
     /// Give up all leaderships; the data cores still run.
     HandOver,
     /// Stop.

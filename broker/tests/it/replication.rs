@@ -8,6 +8,7 @@
 mod moves;
 mod near;
 mod succession;
+mod watching;
 
 use api::error::{AppendError, PartitionError, ReadError};
 use api::metadata::TopicFilter;

@@ -30,7 +30,7 @@ impl Trio {
     }
 
     /// Writes 100 batches to the partition that has the number of its leader.
-    fn fill(&mut self, node: usize) {
+    pub(super) fn fill(&mut self, node: usize) {
         for _ in 0..100 {
             let wanted = Append {
                 partition: PartitionId::new(id(node).get()),
@@ -62,7 +62,7 @@ impl Trio {
         }]));
     }
 
-    fn throttle(&mut self, side: &str, (node, rate): (usize, u64), replicas: &str) {
+    pub(super) fn throttle(&mut self, side: &str, (node, rate): (usize, u64), replicas: &str) {
         let (broker, topic) = (
             ConfigResource::Broker(Some(id(node))),
             ConfigResource::Topic("t".to_owned()),
