@@ -59,8 +59,8 @@ pub(crate) const PROMOTION_WAIT_MAX: Duration = Duration::from_secs(3);
 /// A leader that stops waits this long for a successor.
 pub(crate) const TRANSFER_WAIT_MAX: Duration = Duration::from_secs(1);
 /// A broker that has handed its partitions over serves for this long. Its clients then hear of the new leaders in a response,
-/// instead of losing a connection, and the successors get its last records.
-pub(crate) const LINGER: Duration = Duration::from_millis(250);
+/// instead of losing a connection, and the successors get its last records, for which they wait half a second.
+pub(crate) const LINGER: Duration = Duration::from_millis(600);
 /// Fewest entries between state hashes. A hash is an entry itself, so it must not cause the next one.
 pub(crate) const HASH_ENTRIES_MIN: u64 = 16;
 

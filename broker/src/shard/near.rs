@@ -219,7 +219,9 @@ impl Shard {
             .channels
             .get(&standby.stream?.0)?
             .has_lease(now.instant);
-        if !is_in_sync || !has_lease || record.holed.contains(&own) {
+        // Without the controller, this follower would not hear that its leader was deposed, and the link would stay alive.
+        let is_informed = now.instant < self.peers.lease;
+        if !is_in_sync || !has_lease || !is_informed || record.holed.contains(&own) {
             return None;
         }
         let mut watermark = Watermark::default();
