@@ -15,6 +15,7 @@ use ::gateway::{Gateway, health};
 use api::login::Mechanism;
 use api::metadata::{BrokerEndpoint, ListenerEndpoint};
 use broker::metadata::Image;
+use broker::metadata::recovery::Recovery;
 use broker::{BrokerConfig, Shard, ShardConfig};
 use cluster::joining::Token;
 use control::{ControlConfig, ControlError, ControlHandle};
@@ -45,7 +46,9 @@ mod notify;
 pub(crate) mod peers;
 pub(crate) mod provider;
 mod ready;
+mod recovered;
 pub(crate) mod recovery;
+pub(crate) mod release;
 mod share;
 mod signals;
 
@@ -57,8 +60,8 @@ pub(crate) use advertise::{Advertised, Advertiser, outer_address};
 use certificates::Files;
 use certificates::reload::{Reloader, Reloads};
 use directory::{Directory, Identity};
-pub(crate) use fatal::EXPELLED;
 use fatal::end_process;
+pub(crate) use fatal::{EXPELLED, TOO_OLD};
 use listeners::{Bound, Listener};
 use membership::Member;
 use notify::Supervisor;
@@ -265,6 +268,7 @@ pub(crate) fn serve(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Resul
 fn run(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Result<(), BootError> {
     let signals = StopSignals::catch(config.reloads.clone()).map_err(system("signal handlers"))?;
     let lock = DirectoryLock::acquire(&config.data_dir)?;
+    control::check_release(&config.data_dir, config.broker.release)?;
     let ready = config.ready_file.as_deref().map(ReadyFile::prepare);
     let mut ready = ready.transpose()?;
     if let Some(provider) = &config.provider {
@@ -285,6 +289,7 @@ fn run(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Result<(), BootErr
     }
     announce(config, &serving, &mut running.cores, gateway.as_ref())?;
     first_user::finish_reset(config, running.cores.auditor()).map_err(system("reset-admin"))?;
+    let reminder = recovered::report(config, running.recovery.take(), running.cores.auditor());
     let published = ready
         .as_mut()
         .map_or(Ok(()), |ready| ready.publish(&ready::describe(&serving)));
@@ -301,6 +306,7 @@ fn run(config: &ServeConfig, greet: impl FnOnce(&Serving)) -> Result<(), BootErr
         gateway.begin_stop();
     }
     running.stop()?;
+    reminder.into_iter().for_each(recovered::forget);
     // The gateway reported "stopping" up to this point.
     drop(gateway);
     drop(lock);
@@ -334,6 +340,8 @@ struct Broker {
     cores: Running,
     /// Whether the last stop was orderly.
     was_clean: bool,
+    /// The last recovery of the cluster.
+    recovery: Option<Recovery>,
 }
 
 impl Broker {
@@ -384,6 +392,7 @@ fn kafka_config(config: &ServeConfig, broker: &BrokerConfig) -> KafkaConfig {
     KafkaConfig {
         log_dir: config.data_dir.display().to_string(),
         cluster_id: broker.cluster_id.clone(),
+        levels: broker.release.levels,
         broker: broker.broker,
         ..config.kafka.clone()
     }
@@ -438,7 +447,7 @@ fn start(
         rings,
         listeners,
         data_dir: config.data_dir.clone(),
-        image,
+        image: Arc::clone(&image),
         busy_poll: config.busy_poll,
         request_bytes_max: config.request_bytes_max,
         stall: stall_limits(config),
@@ -459,6 +468,7 @@ fn start(
             control,
             cores,
             was_clean,
+            recovery: image.recovery().cloned(),
         },
         serving,
     ))
@@ -571,9 +581,11 @@ fn watch_listeners(config: &ServeConfig, all: &[Bound], cores: &Running) -> Resu
 fn on_image(config: &ServeConfig, state: Arc<::gateway::State>) -> control::ImageFn {
     let password = first_user::PasswordFile::new(&config.data_dir);
     let subscriptions = Arc::clone(&config.kafka.subscriptions);
+    let level = Arc::clone(&config.kafka.level);
     Arc::new(move |image| {
         password.handle_image(image);
         subscriptions.set_size(image.subscription_count());
+        level.set(image.level().into());
         let image = Arc::clone(image);
         state.set_catalogue(image);
     })

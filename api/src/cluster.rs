@@ -12,6 +12,7 @@ use model::ids::{BrokerId, PartitionId};
 
 use crate::error::MetadataError;
 use crate::invitation::{InviteError, Invited};
+use crate::levels::{LevelView, Raise};
 use crate::metadata::BrokerEndpoint;
 use crate::mirror::MirrorChange;
 use crate::moves::{DutyChange, Moving, Reassignment};
@@ -28,6 +29,10 @@ pub enum ClusterCommand {
     Telemetry(TelemetryClient),
     /// Change which topics another cluster fills.  Reply: [`ClusterReply::Mirrored`].
     Mirror(MirrorChange),
+    /// Describes the feature level and the brokers' releases.  Reply: [`ClusterReply::Levels`].
+    Levels,
+    /// Raises the feature level.  Reply: [`ClusterReply::LevelRaised`].
+    RaiseLevel(Raise),
     /// Describes the soft state of the cluster.  Reply: [`ClusterReply::Pulse`].
     Pulse,
     /// Lets the preferred replicas lead these partitions, or all that they do not lead.  Reply: [`ClusterReply::Elected`].
@@ -53,6 +58,10 @@ pub enum ClusterReply {
     Telemetry(Result<TelemetryPlan, MetadataError>),
     /// To `Mirror`.
     Mirrored(Result<(), MetadataError>),
+    /// To `Levels`.
+    Levels(Result<LevelView, MetadataError>),
+    /// To `RaiseLevel`. `InvalidRequest` says why the level is not possible.
+    LevelRaised(Result<(), MetadataError>),
     /// To `Pulse`.
     Pulse(Result<Box<Pulse>, MetadataError>),
     /// To `Elect`, in the order of the request.
@@ -126,6 +135,8 @@ impl ClusterCommand {
             Self::Invite(_) => ClusterReply::Invited(Err(InviteError::Metadata(error))),
             Self::Telemetry(_) => ClusterReply::Telemetry(Err(error)),
             Self::Mirror(_) => ClusterReply::Mirrored(Err(error)),
+            Self::Levels => ClusterReply::Levels(Err(error)),
+            Self::RaiseLevel(_) => ClusterReply::LevelRaised(Err(error)),
             Self::Pulse => ClusterReply::Pulse(Err(error)),
             Self::Elect(_) => ClusterReply::Elected(Err(error)),
             Self::Reassign(_) => ClusterReply::Reassigned(Err(error)),

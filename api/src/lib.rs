@@ -20,6 +20,7 @@ pub mod coordinator;
 pub mod error;
 pub mod group;
 pub mod invitation;
+pub mod levels;
 pub mod login;
 pub mod metadata;
 pub mod mirror;

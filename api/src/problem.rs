@@ -322,6 +322,10 @@ problems! {
     NO_PEER_LISTENER = "RMQ-7040" 409 "the broker cannot listen for other brokers",
         "the first invitation opens the peer port and writes the cluster's key into the data directory",
         "free the port, or start the broker with another --peer-listen HOST:PORT; if the message names a file, check the disk";
+    /// The feature level is not raised.
+    LEVEL_REFUSED = "RMQ-7060" 409 "the feature level cannot be set",
+        "every registered broker must support a level, and a level never falls",
+        "`rapidmq cluster upgrade` shows each broker's release; upgrade or decommission those that lack the level";
 }
 
 /// One occurrence of a problem.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::access::Policy;
+use api::levels::Release;
 use crypto::jwt::{Identity, JwtError};
 use model::ids::BrokerId;
 
@@ -21,6 +22,8 @@ pub struct BrokerConfig {
     pub broker: BrokerId,
     /// Cluster id, 22 characters.
     pub cluster_id: String,
+    /// The release that this process runs.
+    pub release: Release,
     /// `login.*` and `oauth.*`.
     pub login: LoginConfig,
     /// Whether and how rights are enforced.
@@ -60,6 +63,7 @@ impl Default for BrokerConfig {
         Self {
             broker: BrokerId::new(1),
             cluster_id: String::new(),
+            release: Release::THIS,
             login: LoginConfig::default(),
             access: Policy::default(),
             audit: AuditConfig::default(),

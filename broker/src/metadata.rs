@@ -16,6 +16,7 @@ mod duties;
 mod goals;
 pub mod image;
 mod internal;
+pub mod levels;
 pub mod membership;
 mod mirrors;
 mod moves;
@@ -24,6 +25,7 @@ mod owners;
 pub mod placement;
 pub mod plan;
 pub mod quotas;
+pub mod recovery;
 mod replicas;
 pub mod restored;
 mod routes;
@@ -146,6 +148,10 @@ pub enum MetadataCommand {
     Replica(ReplicaCommand),
     /// Change the members or the invitations.
     Membership(Box<membership::MembershipCommand>),
+    /// Raise the feature level, if every registered broker supports it.
+    RaiseLevel(u16),
+    /// Leave the mark of `api::levels::Release::REHEARSAL`.
+    Rehearse,
     /// Create topics; each succeeds or fails on its own.
     CreateTopics(Vec<TopicSpec>),
     /// Create topics that count towards the limits of this user.
@@ -219,6 +225,8 @@ pub enum Change {
     NamedConfigChanged,
     /// A broker was admitted to the cluster, got another duty, or was removed.
     MembersChanged,
+    /// The feature level rose.
+    LevelRaised,
     /// ACL entries came or went.
     AclsChanged,
     /// An audit log has a newer head.

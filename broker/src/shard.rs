@@ -22,6 +22,7 @@ mod guard;
 mod handover;
 mod lead;
 mod leaders;
+mod levels;
 mod links;
 mod login;
 mod lookup;
@@ -397,6 +398,8 @@ impl Shard {
             ClusterCommand::Quorum => self.ask_quorum(now, origin),
             ClusterCommand::Invite(ttl) => self.invite(now, origin, ttl),
             ClusterCommand::Mirror(change) => self.change_mirror(now, origin, change),
+            ClusterCommand::Levels => self.describe_levels(origin),
+            ClusterCommand::RaiseLevel(raise) => self.raise_level(now, origin, raise),
             ClusterCommand::Pulse => self.take_pulse(now, origin),
             ClusterCommand::Elect(all) => self.elect_preferred(now, origin, all),
             ClusterCommand::ElectUnclean(wanted) => self.elect_unclean(now, origin, *wanted),

@@ -15,7 +15,7 @@ use crate::limits::{ADDRESS_BYTES_MAX, FRAME_BYTES_MAX};
 
 const VERSION: u8 = 1;
 
-/// Introduces a process.
+/// Introduces a process. Its layout never changes, so that a release of any age can be told why it is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
     /// The Raft id of its directory.
@@ -26,6 +26,8 @@ pub struct Hello {
     pub first_sequence: u64,
     /// The address of its peer listener.
     pub address: Option<String>,
+    /// The highest feature level of its release.
+    pub highest_level: u16,
 }
 
 /// Shows that a link works in both directions.
@@ -70,6 +72,13 @@ pub enum Verdict {
              to use this machine again, join with an empty directory and a token from `rapidmq cluster invite`"
     )]
     Removed = 4,
+    /// The cluster was recovered without this state of the directory.
+    #[error(
+        "the cluster was recovered after the loss of its quorum, and this data directory is from before that; \
+             if it is a survivor in the plan, run `rapidmq cluster recover` on it; otherwise keep it for its records, \
+             and join with an empty directory and a token from `rapidmq cluster invite`"
+    )]
+    Superseded = 5,
 }
 
 /// Why a forwarded proposal was not put into the log.
@@ -98,6 +107,8 @@ pub enum Frame {
     Bye,
     /// The receiver must stop.
     Expel(Verdict),
+    /// Answers a hello: the cluster is at this feature level, which the receiver lacks.
+    Level(u16),
     /// A Raft message.
     Raft(Bytes),
     /// A part of a Raft message with a snapshot.
@@ -143,6 +154,7 @@ impl Frame {
             Self::Placed(ticket, at) => out.u8(9).u64(*ticket).u64(at.index).u64(at.term),
             Self::Declined(ticket, why) => out.u8(10).u64(*ticket).u8(*why as u8),
             Self::Agent(bytes) => out.u8(11).bytes(bytes),
+            Self::Level(level) => out.u8(12).u16(*level),
         };
         out.into_bytes()
     }
@@ -168,6 +180,7 @@ impl Frame {
                     Verdict::RolledBack,
                     Verdict::Duplicate,
                     Verdict::Removed,
+                    Verdict::Superseded,
                 ],
             )?),
             (VERSION, 5) => Self::Raft(carried(from)?),
@@ -196,6 +209,7 @@ impl Frame {
                 Self::Declined(from.u64()?, take_reason(from, &all)?)
             }
             (VERSION, 11) => Self::Agent(carried(from)?),
+            (VERSION, 12) => Self::Level(from.u16()?),
             (version, kind) => return Err(DecodeError::UnknownMandatory { kind, version }),
         };
         from.end().map(|()| frame)
@@ -208,6 +222,7 @@ impl Hello {
         out.u64(self.raft_id)
             .raw(&self.incarnation)
             .u64(self.first_sequence)
+            .u16(self.highest_level)
     }
 
     fn take(from: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -216,6 +231,7 @@ impl Hello {
             raft_id: from.u64()?,
             incarnation: from.array()?,
             first_sequence: from.u64()?,
+            highest_level: from.u16()?,
         })
     }
 }

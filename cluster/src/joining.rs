@@ -23,15 +23,16 @@ pub const ADDRESS_BYTES_MAX: usize = 261;
 const VERSION: u8 = 1;
 
 #[derive(Clone, Copy)]
-enum Kind {
+pub(crate) enum Kind {
     Token = 1,
     Request = 2,
     Answer = 3,
     KeyFile = 4,
     PendingJoin = 5,
+    Offer = 6,
 }
 
-fn seal(kind: Kind, body: impl FnOnce(&mut Writer)) -> Vec<u8> {
+pub(crate) fn seal(kind: Kind, body: impl FnOnce(&mut Writer)) -> Vec<u8> {
     let mut out = Writer::new();
     out.u8(kind as u8).u8(VERSION);
     body(&mut out);
@@ -40,7 +41,7 @@ fn seal(kind: Kind, body: impl FnOnce(&mut Writer)) -> Vec<u8> {
     out.into_vec()
 }
 
-fn unseal<T>(
+pub(crate) fn unseal<T>(
     kind: Kind,
     bytes: &[u8],
     body: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,

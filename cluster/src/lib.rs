@@ -15,13 +15,14 @@ mod limits;
 mod links;
 mod node;
 mod ports;
+pub mod recovery;
 mod voters;
 
 #[cfg(test)]
 mod tests;
 
 pub use broker::metadata::membership::broker_of;
-pub use directory::{OpenError, decode_entry, found, found_from, join, load_image};
+pub use directory::{OpenError, check_release, decode_entry, found, found_from, join, load_image};
 pub use limits::{CHUNK_BYTES, FRAME_BYTES_MAX};
 pub use node::Node;
 pub use ports::{Ending, Input, Lane, Level, LinkId, NodeConfig, Output, StartError, Written};

@@ -8,10 +8,13 @@
 mod chunks;
 mod peer;
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
 
+use api::levels::BASE_LEVEL;
 use broker::metadata::Image;
 use broker::metadata::membership::{Membership, broker_of};
+use broker::metadata::recovery::Generation;
 use bytes::Bytes;
 use model::ids::BrokerId;
 use model::time::Instant;
@@ -56,6 +59,8 @@ pub(crate) struct Links {
     own: BrokerId,
     chunk_bytes: usize,
     membership: Membership,
+    /// The feature level of the cluster.
+    level: u16,
     peers: BTreeMap<BrokerId, Peer>,
     links: BTreeMap<LinkId, Link>,
 }
@@ -71,6 +76,7 @@ impl Links {
             own: config.broker.broker,
             chunk_bytes: config.chunk_bytes,
             membership: Membership::default(),
+            level: BASE_LEVEL,
             peers: BTreeMap::new(),
             links: BTreeMap::new(),
         };
@@ -115,6 +121,7 @@ impl Links {
             peer.registered_address = registered;
         }
         self.membership = image.membership().clone();
+        self.level = image.level();
         self.forget_removed();
     }
 
@@ -248,6 +255,17 @@ impl Links {
     }
 
     fn take_hello(&mut self, id: LinkId, hello: Hello) {
+        if Generation::of(hello.raft_id) != Generation::of(self.hello.raft_id) {
+            return self.refuse_generation(id, &hello);
+        }
+        if hello.highest_level < self.level {
+            let (broker, level) = (broker_of(hello.raft_id), self.level);
+            let what = format!(
+                "broker {broker} is refused: its release is too old for feature level {level}"
+            );
+            self.out.push_back(Output::Log(Level::Warn, what));
+            return self.close(id, &Frame::Level(level));
+        }
         if hello.raft_id > 0 && self.membership.has_removed(hello.raft_id) {
             return self.close(id, &Frame::Expel(Verdict::Removed));
         }
@@ -272,6 +290,28 @@ impl Links {
             self.close(old, &Frame::Bye);
         }
         self.news.push_back(News::Up(broker, hello.incarnation));
+    }
+
+    /// The logs of two generations have nothing in common, so neither end may hear more than the hello.
+    fn refuse_generation(&mut self, id: LinkId, hello: &Hello) {
+        let [own, theirs] =
+            [self.hello.raft_id, hello.raft_id].map(|node| Generation::of(node).number);
+        let broker = broker_of(hello.raft_id);
+        match theirs.cmp(&own) {
+            Ordering::Less => {
+                let what = format!("broker {broker} is refused: its directory is from before the recovery");
+                self.out.push_back(Output::Log(Level::Warn, what));
+                self.close(id, &Frame::Expel(Verdict::Superseded));
+            }
+            Ordering::Equal => self.reject(
+                id,
+                "it was recovered by another plan, so there are two clusters now; stop the brokers of one",
+            ),
+            Ordering::Greater => {
+                self.close(id, &Frame::Bye);
+                self.news.push_back(News::Frame(broker, Frame::Expel(Verdict::Superseded)));
+            }
+        }
     }
 
     fn take_frame(&mut self, id: LinkId, broker: BrokerId, frame: Frame) {

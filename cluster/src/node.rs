@@ -9,6 +9,7 @@ mod agent;
 mod apply;
 mod boot;
 mod cores;
+mod levels;
 mod proposals;
 mod quorum;
 
@@ -24,7 +25,7 @@ use model::prng::Prng;
 use model::time::{Instant, Now};
 use raft_host::{Files, HostConfig, RaftHost, Ready};
 
-use crate::directory::{self, OpenError, load_image};
+use crate::directory::{self, OpenError, load_image_as};
 use crate::election::FastElection;
 use crate::frame::{Frame, Hello, Verdict};
 use crate::lane::WriteLane;
@@ -66,6 +67,8 @@ pub struct Node {
     boot: boot::Boot,
     hosted: agent::Hosted,
     stop: quorum::Stop,
+    /// The term in which this node last proposed the record of a rehearsal.
+    rehearsed_in: u64,
 }
 
 impl Node {
@@ -77,7 +80,7 @@ impl Node {
         let now = now.instant;
         let restored = directory::read(files, &config.broker)?;
         let image = match &restored.snapshot {
-            Some(snapshot) => load_image(&snapshot.data, snapshot.index)?,
+            Some(snapshot) => load_image_as(config.broker.release, snapshot)?,
             None => Image::default(),
         };
         let host_config = HostConfig {
@@ -96,6 +99,7 @@ impl Node {
             incarnation: prng.bytes16(),
             first_sequence: host.durable_sequence(),
             address: config.peer_address.clone(),
+            highest_level: config.broker.release.levels.highest,
         };
         let mut node = Self {
             now,
@@ -121,6 +125,7 @@ impl Node {
             cores: cores::Cores::default(),
             hosted: agent::Hosted::default(),
             stop: quorum::Stop::Running,
+            rehearsed_in: 0,
             config,
         };
         node.log_lane.begin(now, restored.writes, &mut node.out);
@@ -209,6 +214,7 @@ impl Node {
         self.advance_agent();
         self.advance_boot();
         self.advance_quorum();
+        self.advance_rehearsal();
         self.advance_proposals();
         self.cores.release_answers(&mut self.out);
         if !self.log_lane.is_idle() || self.has_failed {
@@ -303,6 +309,7 @@ impl Node {
                 self.progress = ping.progress.into_iter().collect();
             }
             Frame::Expel(verdict) => self.leave(verdict),
+            Frame::Level(level) => self.take_level(level),
             Frame::Propose(ticket, data) => self.take_forwarded(from, ticket, data),
             Frame::Placed(ticket, position) => self.take_placement(ticket, Ok(position)),
             Frame::Declined(ticket, why) => self.take_placement(ticket, Err(why)),

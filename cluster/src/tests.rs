@@ -11,7 +11,9 @@ mod failures;
 mod joining;
 mod leaving;
 mod oracle;
+mod recovering;
 mod storm;
+mod upgrading;
 mod world;
 
 use api::error::MetadataError;

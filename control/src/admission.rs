@@ -84,6 +84,8 @@ impl Admission {
         };
         let credentials =
             keys::credentials(&file, &name).map_err(|error| self.key_error(error.to_string()))?;
+        let levels = broker.release.levels;
+        let credentials = credentials.with_versions(levels.lowest..=levels.highest);
         let opened = self.links.open(peer.listener, credentials);
         opened.map_err(|error| ControlError::system("thread for links", error))?;
         tracing::info!(peer = %peer.bound, advertised = peer.advertised, "listening for other brokers");

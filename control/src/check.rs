@@ -10,6 +10,7 @@ mod tests;
 
 use std::path::Path;
 
+use api::levels::Release;
 use broker::metadata::MetadataCommand;
 use cluster::{decode_entry, load_image};
 use raft_host::hard_state::choose;
@@ -97,6 +98,17 @@ pub fn check_membership(data_dir: &Path) -> Vec<MetadataFinding> {
         Ok(_) => None,
     };
     key.into_iter().chain(join).collect()
+}
+
+/// Refuses a directory that needs a newer release, before a start changes anything in it.
+///
+/// # Errors
+/// `release` is too old. Every other fault is left to the start.
+pub fn check_release(data_dir: &Path, release: Release) -> Result<(), ControlError> {
+    match RaftDirectory::existing(data_dir).map(|directory| directory.load_unchanged()) {
+        Some(Ok(files)) => Ok(cluster::check_release(release, &files)?),
+        Some(Err(_)) | None => Ok(()),
+    }
 }
 
 /// Whether the log says that its broker has invited or joined.

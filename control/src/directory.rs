@@ -19,6 +19,7 @@ use std::path::{Path, PathBuf};
 use raft_host::files::{FileKind, TEMPORARY_SUFFIX, classify};
 use raft_host::limits::{LOG_FILE_BYTES, SNAPSHOT_BYTES_MAX};
 use raft_host::{Files, Write};
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use crate::settings::ControlError;
 
@@ -31,6 +32,9 @@ pub(crate) const NAME: &str = "raft";
 
 /// Name under which the directory of a new node is prepared.
 const NAME_NEW: &str = "raft.new";
+
+/// Name under which a recovery keeps the directory that it replaced.
+const NAME_REPLACED: &str = "raft.replaced";
 
 /// Bytes a file of the directory may have: a snapshot with its checksums.
 const FILE_BYTES_MAX: u64 = SNAPSHOT_BYTES_MAX as u64 + LOG_FILE_BYTES as u64;
@@ -247,11 +251,35 @@ fn load_file(path: &Path, access: Access, files: &mut Files) -> Result<(), Contr
 }
 
 fn prepare(data_dir: &Path, first: &[Write]) -> io::Result<()> {
-    let new = data_dir.join(NAME_NEW);
-    match fs::remove_dir_all(&new) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
+    fs::rename(stage(data_dir, first)?, data_dir.join(NAME))?;
+    sync_directory(data_dir)
+}
+
+/// Replaces the whole directory in one step, so that a crash leaves the old log or the new one.
+pub(crate) fn exchange(data_dir: &Path, first: &[Write]) -> io::Result<()> {
+    let (present, kept) = (data_dir.join(NAME), data_dir.join(NAME_REPLACED));
+    if !present.try_exists()? {
+        return prepare(data_dir, first);
     }
+    let new = stage(data_dir, first)?;
+    renameat_with(CWD, &new, CWD, &present, RenameFlags::EXCHANGE)?;
+    sync_directory(data_dir)?;
+    remove_tree(&kept)?;
+    fs::rename(&new, &kept)?;
+    sync_directory(data_dir)
+}
+
+fn remove_tree(path: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Makes a durable directory with these files beside the real one.
+fn stage(data_dir: &Path, first: &[Write]) -> io::Result<PathBuf> {
+    let new = data_dir.join(NAME_NEW);
+    remove_tree(&new)?;
     fs::create_dir_all(&new)?;
     let mut directory = RaftDirectory {
         path: new.clone(),
@@ -259,9 +287,7 @@ fn prepare(data_dir: &Path, first: &[Write]) -> io::Result<()> {
     };
     let made = first.iter().try_for_each(|write| directory.exec(write));
     made.map_err(Unwritten::into_source)?;
-    sync_directory(&new)?;
-    fs::rename(&new, data_dir.join(NAME))?;
-    sync_directory(data_dir)
+    sync_directory(&new).map(|()| new)
 }
 
 fn replace(directory: &Path, name: &str, bytes: &[u8]) -> Result<(), Unwritten> {

@@ -9,6 +9,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use api::levels::Levels;
 use broker::metadata::membership::Admitted;
 use cluster::joining::{
     JoinAnswer, JoinRequest, KeyFile, PendingJoin, Protection, Rejection, Seat, Token,
@@ -47,6 +48,8 @@ pub struct Applicant<'a> {
     pub port: &'a PeerPort,
     /// Its security settings.
     pub protection: Protection,
+    /// The feature levels of its release.
+    pub levels: Levels,
     /// Has a message once the operator asks for a stop.
     pub stop: &'a Receiver<()>,
 }
@@ -67,6 +70,7 @@ impl Applicant<'_> {
             address: self.port.advertised.clone(),
             nonce: keys::random()?,
             protection: self.protection,
+            levels: self.levels,
         };
         match self.await_answer(request)? {
             JoinAnswer::Admitted(seat, file) => {

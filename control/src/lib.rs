@@ -16,13 +16,14 @@ mod keys;
 pub mod links;
 mod mailbox;
 mod outbox;
+pub mod recovery;
 mod runtime;
 mod seed;
 mod service;
 mod settings;
 mod worker;
 
-pub use check::{MetadataFinding, MetadataSeverity, check, check_membership};
+pub use check::{MetadataFinding, MetadataSeverity, check, check_membership, check_release};
 pub use handle::{ControlHandle, start};
 pub use join::{Applicant, finish_join};
 pub use keys::{JOIN_FILE, KEY_FILE, disk_id, read_keys, read_pending, write_keys};

@@ -194,6 +194,7 @@ impl From<OpenError> for ControlError {
         match error {
             OpenError::Restore(error) => Self::Restore(error),
             OpenError::Image(error) => Self::Image(error),
+            OpenError::TooOld(fatal) => Self::Fatal(fatal),
             OpenError::Config(why) => Self::Config(why),
         }
     }

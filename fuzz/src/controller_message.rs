@@ -34,6 +34,7 @@ pub fn config(id: u32) -> AgentConfig {
             cores: 2,
             disk: [1; 16],
             features: FEATURES,
+            release: "1.0.0".to_owned(),
             is_memory_default: false,
         },
         is_clean: false,

@@ -8,8 +8,9 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cluster::joining::{JoinAnswer, JoinRequest, KeyFile, PendingJoin, Token};
+use cluster::recovery::Offer;
 
-/// The input is one of the five formats without its checksum.
+/// The input is one of the six formats without its checksum.
 ///
 /// # Panics
 /// If an invariant is violated.
@@ -19,6 +20,12 @@ pub fn run(data: &[u8]) {
     let text = format!("rmq1.{}", URL_SAFE_NO_PAD.encode(&sealed));
     if let Ok(token) = Token::decode(text.as_bytes()) {
         assert_eq!(token.encode().expose(), text.as_bytes());
+    }
+    if let Ok(offer) = Offer::decode(&sealed) {
+        drop(cluster::recovery::Plan::of(
+            api::levels::Release::THIS,
+            vec![offer],
+        ));
     }
     let again = [
         JoinRequest::decode(&sealed).map(|request| request.encode().to_vec()),

@@ -52,6 +52,8 @@ pub(crate) fn reply_to(command: &Command, prng: &mut Prng) -> Option<Reply> {
         }
         Command::Cluster(
             asked @ (ClusterCommand::Pulse
+            | ClusterCommand::Levels
+            | ClusterCommand::RaiseLevel(_)
             | ClusterCommand::Moves
             | ClusterCommand::SetDuty(_)
             | ClusterCommand::Elect(_)

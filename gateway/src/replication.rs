@@ -7,6 +7,7 @@
 
 pub(crate) mod elections;
 mod findings;
+pub(crate) mod levels;
 pub(crate) mod moves;
 pub(crate) mod stop;
 

@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use api::error::PartitionError;
+use api::levels::{Levels, Release};
 use api::metadata::{BrokerEndpoint, Leader};
 use model::ids::BrokerId;
 use model::limits::{CONNECTION_REQUESTS_MAX, FETCH_BYTES_MAX, FRAME_BYTES_MAX};
@@ -31,6 +32,10 @@ pub struct KafkaConfig {
     /// The number of client metrics subscriptions. Without one, telemetry is not advertised,
     /// because some clients print a line about it.
     pub subscriptions: Arc<Gauge>,
+    /// The feature levels of this broker's release.
+    pub levels: Levels,
+    /// The feature level of the cluster; zero until the metadata is read.
+    pub level: Arc<Gauge>,
     /// Host and port that clients of this listener are told for this broker; those in the metadata if `None`.
     pub advertised: Option<(String, u16)>,
     /// The name of this listener. Clients are told the other brokers' listeners of the same name.
@@ -47,6 +52,8 @@ impl Default for KafkaConfig {
             cluster_id: String::new(),
             broker: BrokerId::new(1),
             subscriptions: Arc::default(),
+            levels: Release::THIS.levels,
+            level: Arc::default(),
             advertised: None,
             listener: String::new(),
         }

@@ -270,7 +270,7 @@ pub const TABLE: &[Api] = &[
     api(ApiKey::DescribeQuorum, "DescribeQuorum", (0, 2), Some(0), SMALL)
         .note("a voter is listed with the Kafka address of its broker, not the peer port"),
     api(ApiKey::UpdateFeatures, "UpdateFeatures", (0, 2), Some(0), SMALL)
-        .note("each feature has one level, which is on"),
+        .note("raises `rapidmq.version` when all brokers support the level, and never lowers it; each other feature has one level, which is on"),
     api(ApiKey::DescribeCluster, "DescribeCluster", (0, 2), Some(0), SMALL)
         .note("brokers only; controllers are not an endpoint of their own"),
     api(ApiKey::DescribeProducers, "DescribeProducers", (0, 0), Some(0), BULK),

@@ -21,10 +21,12 @@ pub enum Reason {
     CoreStuck,
     /// The cluster does not accept this process or its data directory.
     Expelled,
+    /// The metadata needs a newer release. The data directory is intact.
+    ReleaseTooOld,
 }
 
 impl Reason {
-    /// Exit code of the process for this reason (70 to 75).
+    /// Exit code of the process for this reason (70 to 76).
     #[must_use]
     pub const fn exit_code(self) -> u8 {
         match self {
@@ -34,6 +36,7 @@ impl Reason {
             Self::RingFailed => 73,
             Self::CoreStuck => 74,
             Self::Expelled => 75,
+            Self::ReleaseTooOld => 76,
         }
     }
 }

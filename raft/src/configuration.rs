@@ -74,7 +74,11 @@ impl Configuration {
         out.into_bytes()
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+    /// Reads the data of a configuration entry.
+    ///
+    /// # Errors
+    /// The bytes are not a legal configuration.
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut from = Reader::new(bytes, "configuration");
         let configuration = Self::take(&mut from)?;
         from.end().map(|()| configuration)

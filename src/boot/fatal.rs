@@ -13,6 +13,9 @@ use crate::logging;
 /// The remedy for a broker that its cluster does not accept.
 pub(crate) const EXPELLED: &str = "run each member once, from its own current directory, and no decommissioned broker; docs/cluster.md says how to replace a disk";
 
+/// The remedy for metadata that needs a newer release.
+pub(crate) const TOO_OLD: &str = "install the release that the cluster was upgraded to, and start again with this directory, which is intact; a feature level cannot be lowered";
+
 /// Logs `fatal` and ends the process at once. The bytes on disk decide at the next start (A10).
 pub(super) fn end_process(fatal: &Fatal) {
     let fix = remedy(fatal.reason, getrlimit(Resource::Fsize).current);
@@ -36,6 +39,7 @@ fn remedy(reason: Reason, file_size_limit: Option<u64>) -> String {
             DEVICE.to_owned()
         }
         (Reason::Expelled, _) => EXPELLED.to_owned(),
+        (Reason::ReleaseTooOld, _) => TOO_OLD.to_owned(),
         _ => "start again, and report this line as a bug".to_owned(),
     }
 }

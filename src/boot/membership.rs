@@ -71,6 +71,7 @@ fn join(config: &ServeConfig, token: &Token, stop: &Receiver<()>) -> Result<Peer
         broker: config.broker_id,
         port: &port,
         protection: peers::protection(config),
+        levels: config.broker.release.levels,
         stop,
     };
     applicant.apply()?;

@@ -2,7 +2,7 @@
 //!
 //! Owns: their list.
 //! Never: speaks Kafka's protocol, which has no API for them.
-//! Invariants: each verb works on any broker of the cluster.
+//! Invariants: each verb but `recover` works on any running broker of the cluster.
 //! Source: ADR-0038.
 
 mod elect;
@@ -10,7 +10,9 @@ mod invite;
 mod may_stop;
 mod moves;
 mod plan;
+mod recover;
 mod status;
+mod upgrade;
 
 use api::moves::Duty;
 use clap::Subcommand;
@@ -35,6 +37,10 @@ pub(crate) enum Verb {
     Decommission(moves::Empty),
     /// Say whether a broker can stop without interrupting a partition or the quorum.
     MayStop(may_stop::MayStop),
+    /// Show the release of each broker, and raise the feature level when all support a higher one.
+    Upgrade(upgrade::Upgrade),
+    /// Let stopped brokers go on after most voters' disks are lost for good.
+    Recover(recover::Recover),
 }
 
 /// Runs a cluster verb.
@@ -51,5 +57,7 @@ pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
         Verb::Drain(args) => moves::empty(args, Duty::Draining),
         Verb::Decommission(args) => moves::empty(args, Duty::Leaving),
         Verb::MayStop(args) => may_stop::run(args),
+        Verb::Upgrade(args) => upgrade::run(args),
+        Verb::Recover(args) => recover::run(args),
     }
 }

@@ -323,6 +323,7 @@ fn broker_config(settings: &Settings, listeners: &[Listener]) -> BrokerConfig {
         .unwrap_or(u32::MAX),
         validate_compressed: settings.is_on("produce.validate-compressed"),
         static_values: settings.kafka_values(),
+        release: boot::release::own(),
         ..BrokerConfig::default()
     }
 }

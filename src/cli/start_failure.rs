@@ -19,7 +19,7 @@ use super::failure::{Failure, Kind};
 use super::remedy::{self, Remedy, errno};
 use crate::boot::directory::DirectoryError;
 use crate::boot::recovery::RecoveryError;
-use crate::boot::{BootError, EXPELLED, ReadyError, driver};
+use crate::boot::{BootError, EXPELLED, ReadyError, TOO_OLD, driver};
 
 #[cfg(test)]
 mod tests;
@@ -196,6 +196,9 @@ fn metadata(cause: &ControlError) -> Remedy {
         ),
         ControlError::Restore(_) | ControlError::Image(_) | ControlError::Config(_) => RESTORE,
         ControlError::Fatal(fatal) if fatal.reason == Reason::Expelled => (Kind::Failed, EXPELLED),
+        ControlError::Fatal(fatal) if fatal.reason == Reason::ReleaseTooOld => {
+            (Kind::Failed, TOO_OLD)
+        }
         ControlError::Fatal(_) => (
             Kind::Failed,
             "`dmesg` says whether the device fails, `rapidmq check {dir}` whether data are damaged",

@@ -26,6 +26,7 @@ pub(crate) mod examine;
 pub(crate) mod failure;
 pub mod finding;
 mod holes;
+mod inventory;
 mod journal_orphans;
 mod journal_replay;
 mod journal_salvage;
@@ -52,6 +53,7 @@ pub mod superblock;
 
 pub use failure::RecoverError;
 pub use finding::{Finding, Severity};
+pub use inventory::partitions_of;
 pub use orphans::{ORPHAN_AGE_MS, remove_orphans};
 pub use recover::recover;
 pub use recovered::{Recovered, RecoveredJournal, RecoveredLog, RecoveredManifest, RecoveryReport};

@@ -44,9 +44,14 @@ pub enum PeerError {
     Unproven,
     /// The releases have no protocol version in common.
     #[error(
-        "peer protocol versions {0:?} do not overlap with {VERSIONS:?}; upgrade the older broker"
+        "the peer protocol versions {theirs:?} and {own:?} do not overlap, so one release is too old; upgrade the broker with the lower versions"
     )]
-    Versions(std::ops::RangeInclusive<u16>),
+    Versions {
+        /// The versions of the other end.
+        theirs: std::ops::RangeInclusive<u16>,
+        /// The versions of this end.
+        own: std::ops::RangeInclusive<u16>,
+    },
     /// The hello or its answer cannot be read.
     #[error("the hello is malformed")]
     Malformed,

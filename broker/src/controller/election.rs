@@ -241,7 +241,10 @@ impl Ballot {
             .replicas
             .iter()
             .all(|broker| self.has(*broker) || !is_awaited(broker));
-        if self.logs.is_empty() || (!is_complete && context.now.since(self.opened) < ABSENCE_MAX) {
+        // After a recovery the candidates may lack committed records, so none stands in for another.
+        let is_patient = context.now.since(self.opened) < ABSENCE_MAX
+            || state.elr.iter().any(|one| image.awaits_survivor(*one));
+        if self.logs.is_empty() || (!is_complete && is_patient) {
             return None;
         }
         // A repetition collects all summaries again, and waits for them like the first round.

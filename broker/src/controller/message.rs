@@ -13,8 +13,8 @@ use model::wire::{DecodeError, Reader, RecordKind, Writer};
 
 use crate::metadata::codec::replicas::{
     DAMAGES, TP_BYTES, first_version, put_addresses, put_choice, put_optional, put_process,
-    put_registration, put_shards, put_tp, take_addresses, take_choice, take_epoch, take_optional,
-    take_process, take_registration, take_shards, take_tp,
+    put_registration, put_shards, put_tp, second_version, take_addresses, take_choice, take_epoch,
+    take_optional, take_process, take_registration, take_shards, take_tp,
 };
 use crate::metadata::codec::{put_list, take_list};
 use crate::metadata::{BrokerEpoch, Registration, Routes};
@@ -31,7 +31,8 @@ const ACK: RecordKind = RecordKind {
 };
 const HEARTBEAT_1: RecordKind = first_version(1);
 const ACK_1: RecordKind = first_version(2);
-const REGISTER: RecordKind = first_version(3);
+const REGISTER: RecordKind = second_version(3);
+const REGISTER_1: RecordKind = first_version(3);
 const REFUSED: RecordKind = first_version(4);
 const SUMMARIZE: RecordKind = first_version(5);
 const SUMMARIES: RecordKind = first_version(6);
@@ -171,7 +172,9 @@ impl Message {
                 lag: take_lag(from)?,
                 backlog_bytes: take_backlog(from, record.kind)?,
             }),
-            REGISTER => Self::Register(Box::new(take_registration(from)?)),
+            REGISTER | REGISTER_1 => {
+                Self::Register(Box::new(take_registration(from, record.kind)?))
+            }
             REFUSED => Self::Refused(from.array()?),
             SUMMARIZE => Self::Summarize(from.u64()?, take_list(from, TP_BYTES, take_tp)?),
             SUMMARIES => Self::Summaries(Summaries {

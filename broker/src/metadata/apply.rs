@@ -78,6 +78,7 @@ impl StateMachine {
             next.image.partitions == image.partitions || !next.changes.is_empty(),
             "the cores hear of partitions that come or go"
         );
+        debug_assert!(next.image.level() >= image.level(), "a level never falls");
         (next.image, result, next.changes)
     }
 }
@@ -111,6 +112,8 @@ impl Step {
             MetadataCommand::Membership(command) => {
                 self.image.change_membership(command, &mut self.changes)
             }
+            MetadataCommand::RaiseLevel(level) => self.image.raise_level(*level, &mut self.changes),
+            MetadataCommand::Rehearse => self.image.rehearse(),
             MetadataCommand::Replica(command) => self.run_replica(command),
             MetadataCommand::CreateTopics(specs) => self.each(specs, Self::create),
             MetadataCommand::CreateOwnedTopics(owner, specs) => {

@@ -5,6 +5,7 @@
 //! Invariants: a broker epoch belongs to one process; a stopped process never becomes active again.
 //! Source: docs/design/controller.md#registration, KIP-631, KIP-903.
 
+use api::levels::{Levels, Release};
 use api::metadata::BrokerEndpoint;
 pub use api::replication::Standing;
 use model::ids::{BrokerId, MetaIndex, ShardId};
@@ -12,8 +13,8 @@ use model::ids::{BrokerId, MetaIndex, ShardId};
 /// Index of the entry that registered a broker's process.
 pub type BrokerEpoch = MetaIndex;
 
-/// The lowest and the highest feature level of this build.
-pub const FEATURES: (u16, u16) = (1, 1);
+/// The feature levels of this build.
+pub const FEATURES: Levels = Release::THIS.levels;
 
 /// One registered broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,8 +46,10 @@ pub struct Profile {
     pub cores: u16,
     /// Id of the data directory.
     pub disk: [u8; 16],
-    /// The lowest and the highest feature level that it supports.
-    pub features: (u16, u16),
+    /// The feature levels that it supports.
+    pub features: Levels,
+    /// The name of its release; empty if that did not report one.
+    pub release: String,
     /// Whether its static configuration makes `memory` the default durability.
     pub is_memory_default: bool,
 }

@@ -8,6 +8,7 @@
 
 mod access;
 pub mod command;
+pub mod levels;
 mod membership;
 mod quotas;
 pub(crate) mod replicas;
@@ -15,7 +16,7 @@ pub mod snapshot;
 mod users;
 
 pub use command::{decode_command, encode_command};
-pub use snapshot::{decode_image, encode_image};
+pub use snapshot::{decode_image, decode_image_upto, encode_image};
 
 use model::ids::{BrokerId, TopicId};
 use model::limits;

@@ -57,6 +57,8 @@ pub struct Image {
     pub(super) moving: RedBlackTreeSetSync<TopicPartition>,
     pub(super) acls: AclTable,
     pub(super) membership: super::membership::Membership,
+    pub(super) features: super::levels::Features,
+    pub(super) recovery: Option<super::recovery::Recovery>,
     pub(super) owners: Owners,
     pub(super) audit_heads: RedBlackTreeMapSync<BrokerId, String>,
 }

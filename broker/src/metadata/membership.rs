@@ -11,6 +11,7 @@ use model::time::Timestamp;
 use rpds::RedBlackTreeMapSync;
 
 use super::apply::BROKERS_MAX;
+use super::recovery::Generation;
 use super::{Change, Image, MetadataCommand, MetadataResult};
 
 /// Invitations that are neither used nor expired.
@@ -145,7 +146,7 @@ pub fn broker_of(raft_id: u64) -> BrokerId {
 }
 
 /// The upper half numbers the admission, so a new disk cannot vote in the name of a lost one.
-fn fresh_raft_id(broker: BrokerId, admission: u32) -> u64 {
+pub(super) fn fresh_raft_id(broker: BrokerId, admission: u32) -> u64 {
     debug_assert!(admission > 0, "only the founder has the number zero");
     u64::from(admission) << 32 | founder_raft_id(broker)
 }
@@ -407,11 +408,12 @@ impl Image {
             return Err(JoinRefusal::Alive(broker));
         }
         let has_room = old.is_some() || self.membership.members.size() < BROKERS_MAX;
+        let generation = Generation::of_admission(self.membership.admissions);
         self.membership.admissions = self
             .membership
             .admissions
             .checked_add(1)
-            .filter(|_| has_room)
+            .filter(|next| has_room && Generation::of_admission(*next) == generation)
             .ok_or(JoinRefusal::Full)?;
         let raft_id = fresh_raft_id(broker, self.membership.admissions);
         debug_assert_eq!(broker_of(raft_id), broker, "a Raft id names its broker");

@@ -38,6 +38,7 @@ impl Image {
     pub fn restored(&self, restoring: &Restoring) -> Self {
         let mut image = self.clone();
         image.membership = super::membership::Membership::default();
+        image.recovery = None;
         image.moving = rpds::RedBlackTreeSetSync::default();
         image.duties = rpds::RedBlackTreeMapSync::default();
         for topic in self.topics() {

@@ -139,6 +139,7 @@ pub(super) fn failures(reply: &Reply) -> Vec<Option<String>> {
         Reply::Partition(PartitionReply::RecordsDeleted(result)) => vec![why(result)],
         Reply::Partition(PartitionReply::TransactionEnded(result)) => vec![why(result)],
         Reply::Login(LoginReply::Tokens(result)) => vec![why(result)],
+        Reply::Cluster(ClusterReply::LevelRaised(result)) => vec![why(result)],
         Reply::Cluster(ClusterReply::Invited(result)) => vec![why(result)],
         Reply::Group(GroupReply::Deleted(result)) => vec![why(result)],
         Reply::Group(GroupReply::OffsetsDeleted(result)) => vec![why(result)],

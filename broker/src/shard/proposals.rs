@@ -61,6 +61,7 @@ pub(super) enum Pending {
     TransactionsTopic(Origin, String),
     /// With the answer that is given once the change is committed.
     Token(Origin, TokenReply),
+    Level(Origin),
     Electing(Origin, Electing),
     Moves(Origin, Vec<Planned<()>>),
     Duty(Origin),
@@ -249,6 +250,7 @@ impl Shard {
             Pending::AutoCreate(..) | Pending::TransactionsTopic(..) | Pending::ProducerIds => 0,
             Pending::Quorum(_)
             | Pending::Token(..)
+            | Pending::Level(_)
             | Pending::Mirror(_)
             | Pending::Duty(_)
             | Pending::Invitation(_)
@@ -325,6 +327,7 @@ impl Shard {
             }
             Pending::Duty(origin) => self.reply(origin, ClusterReply::DutySet(outcome())),
             Pending::AuditHead => {}
+            Pending::Level(origin) => self.reply(origin, ClusterReply::LevelRaised(outcome())),
             Pending::Mirror(origin) => self.reply(origin, ClusterReply::Mirrored(outcome())),
             Pending::Quorum(origin) => self.reply(origin, ClusterReply::Quorum(failed(outcome()))),
             Pending::Invitation(to) => self.reply(to, ClusterReply::Invited(failed(outcome()))),

@@ -74,7 +74,10 @@ impl Shard {
                     self.drop_topic(now, *id);
                     deleted.extend(old.topic(*id).map(|topic| topic.name.clone()));
                 }
-                Change::NamedConfigChanged | Change::AclsChanged | Change::AuditHeadChanged => {}
+                Change::LevelRaised
+                | Change::NamedConfigChanged
+                | Change::AclsChanged
+                | Change::AuditHeadChanged => {}
                 Change::QuotasChanged => self.quotas.replace(image.quotas().clone()),
                 // Logins and links read the image directly.
                 Change::UsersChanged | Change::MembersChanged | Change::Registration(_) => {}

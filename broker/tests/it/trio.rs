@@ -174,6 +174,7 @@ impl Trio {
         let host = "localhost".to_owned();
         let profile = Profile {
             features: FEATURES,
+            release: "1.0.0".to_owned(),
             disk: (node as u128).to_le_bytes(),
             cores: 1,
             is_memory_default: false,

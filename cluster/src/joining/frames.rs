@@ -6,6 +6,7 @@
 //! Source: ADR-0038.
 
 use api::Secret;
+use api::levels::Levels;
 use bytes::Bytes;
 use model::ids::BrokerId;
 use model::wire::DecodeError;
@@ -41,6 +42,8 @@ pub struct JoinRequest {
     pub nonce: [u8; 16],
     /// Its security settings.
     pub protection: Protection,
+    /// The feature levels of its release.
+    pub levels: Levels,
 }
 
 /// Why a broker was not admitted.
@@ -113,6 +116,7 @@ impl JoinRequest {
             }
             out.text(&self.address).raw(&self.nonce);
             out.flag(has_logins).flag(is_permissive).flag(has_tls);
+            out.u16(self.levels.lowest).u16(self.levels.highest);
         }))
     }
 
@@ -135,6 +139,10 @@ impl JoinRequest {
                     has_logins: reader.flag()?,
                     is_permissive: reader.flag()?,
                     has_tls: reader.flag()?,
+                },
+                levels: Levels {
+                    lowest: reader.u16()?,
+                    highest: reader.u16()?,
                 },
             })
         })

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use broker::CoreMessage;
 use broker::controller::{Action, Agent, AgentConfig, Event, Leadership, Process};
+use broker::metadata::Profile;
 use broker::metadata::membership::broker_of;
-use broker::metadata::{FEATURES, Profile};
 use bytes::Bytes;
 use model::ids::BrokerId;
 use model::time::Instant;
@@ -90,7 +90,8 @@ impl Node {
                 peer_port,
                 cores: self.config.shards,
                 disk: self.config.disk,
-                features: FEATURES,
+                features: self.config.broker.release.levels,
+                release: self.config.broker.release.name.to_owned(),
                 is_memory_default: values
                     .any(|(key, value)| key == "rapidmq.durability" && value == "memory"),
             },

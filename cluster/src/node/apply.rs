@@ -10,20 +10,17 @@ use std::sync::Arc;
 use broker::controller::Event;
 use broker::metadata::codec::encode_image;
 use broker::metadata::membership::MembershipCommand;
-use broker::metadata::{Change, MetadataCommand, MetadataResult, StateMachine};
+use broker::metadata::{Change, MetadataCommand, MetadataResult};
 use model::fatal::{Fatal, Reason};
 use model::ids::MetaIndex;
 use raft_host::{Entry, EntryKind, Position, Snapshot};
 
 use super::Node;
 use super::proposals::Asker;
-use crate::directory::{decode_entry, load_image};
+use crate::directory::{apply_as, decode_entry_as, load_image_as};
 use crate::frame::Verdict;
 use crate::limits::HASH_ENTRIES_MIN;
 use crate::ports::{Level, Output};
-
-/// Another release may encode the same image differently, so only hashes of this one are compared.
-const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
 impl Node {
     /// Does the work that waited for the log's writes, once they are durable.
@@ -69,10 +66,7 @@ impl Node {
 
     fn install(&mut self, snapshot: &Snapshot) -> Result<(), Fatal> {
         let index = snapshot.index;
-        let image = load_image(&snapshot.data, index);
-        self.image = Arc::new(
-            image.map_err(|error| Fatal::new(Reason::RaftStorageFailed, error.to_string()))?,
-        );
+        self.image = Arc::new(load_image_as(self.config.broker.release, snapshot)?);
         self.log(
             Level::Info,
             format!("metadata snapshot received: index {index}"),
@@ -118,12 +112,17 @@ impl Node {
         changes: &mut Vec<Change>,
     ) -> Result<Option<MetadataResult>, Fatal> {
         let index = MetaIndex::new(entry.index);
-        let Some(command) = decode_entry(entry)? else {
+        let release = self.config.broker.release;
+        let Some(command) = decode_entry_as(release, entry)? else {
             self.image = Arc::new(self.image.at(index));
             return Ok(None);
         };
         self.compare_hash(&command)?;
-        let (image, result, more) = StateMachine::apply(&self.image, index, &command);
+        let (image, result, more) = apply_as(release, &self.image, (index, &command))?;
+        if more.contains(&Change::LevelRaised) && self.boot.is_started {
+            let line = format!("the feature level of the cluster is {}", image.level());
+            self.log(Level::Info, line);
+        }
         self.image = Arc::new(image);
         changes.extend(more);
         Ok(Some(result))
@@ -133,7 +132,10 @@ impl Node {
         let concerns_peers = |change: &Change| {
             matches!(
                 change,
-                Change::MembersChanged | Change::Registration(_) | Change::Everything
+                Change::MembersChanged
+                    | Change::LevelRaised
+                    | Change::Registration(_)
+                    | Change::Everything
             )
         };
         if changes.iter().any(concerns_peers) {
@@ -169,7 +171,7 @@ impl Node {
         let hash = (bytes.len() as u64) << 32 | u64::from(crc32c::crc32c(&bytes));
         self.hash = Some((index, hash));
         if self.host.is_leader() {
-            let release = RELEASE.to_owned();
+            let release = self.config.broker.release.name.to_owned();
             self.propose(
                 Asker::Leader,
                 &MembershipCommand::StateHash {
@@ -182,6 +184,7 @@ impl Node {
         }
     }
 
+    /// Another release may encode the same image differently, so only hashes of this one are compared.
     fn compare_hash(&self, command: &MetadataCommand) -> Result<(), Fatal> {
         if let MetadataCommand::Membership(command) = command
             && let MembershipCommand::StateHash {
@@ -190,7 +193,7 @@ impl Node {
                 release,
             } = &**command
             && let Some((_, own)) = self.hash.filter(|(at, own)| at == index && own != hash)
-            && release == RELEASE
+            && release == self.config.broker.release.name
         {
             let what = format!(
                 "the metadata at entry {index} differs from the leader's (hash {own:x}, not {hash:x}), \

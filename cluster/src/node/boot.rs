@@ -30,6 +30,8 @@ use crate::ports::{Level, NodeConfig, Output, StartError};
 enum Step {
     /// Applies the entries up to this one, which were committed before this start.
     Replay(u64),
+    /// The level comes before the registration, which ends the time in which a cluster is new.
+    Level,
     Register,
     OffsetsTopic,
     AuditTopic,
@@ -87,7 +89,8 @@ impl Node {
             }
             Step::Settle(deadline, delta) => self.finish_boot(deadline, delta),
             Step::Serving => {}
-            Step::Register
+            Step::Level
+            | Step::Register
             | Step::OffsetsTopic
             | Step::AuditTopic
             | Step::AskForUser
@@ -116,7 +119,7 @@ impl Node {
             Step::OffsetsTopic => "creation of the offsets topic",
             Step::AuditTopic => "creation of the audit topic",
             Step::AskForUser | Step::Role | Step::User => "creation of the first user",
-            Step::Replay(_) | Step::Register | Step::Settle(..) | Step::Serving => {
+            Step::Replay(_) | Step::Level | Step::Register | Step::Settle(..) | Step::Serving => {
                 "registration of the broker"
             }
         };
@@ -180,7 +183,8 @@ impl Node {
     fn next_step(&mut self) {
         self.has_work = true;
         self.boot.step = match self.boot.step {
-            Step::Replay(_) => Step::Register,
+            Step::Replay(_) => Step::Level,
+            Step::Level => Step::Register,
             Step::Register => Step::OffsetsTopic,
             Step::OffsetsTopic => Step::AuditTopic,
             Step::AuditTopic => Step::AskForUser,
@@ -202,6 +206,7 @@ impl Node {
             .topic_by_name(AUDIT_TOPIC)
             .is_some_and(|topic| topic.is_internal);
         Ok(Some(match self.boot.step {
+            Step::Level => return Ok(self.plan_first_level()),
             Step::Register if !self.boot.is_started => MetadataCommand::RegisterBroker {
                 broker: config.broker.broker,
                 incarnation: self.links.hello.incarnation,

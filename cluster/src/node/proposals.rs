@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use api::error::MetadataError;
 use broker::CoreMessage;
-use broker::metadata::codec::{decode_command, encode_command};
+use broker::metadata::codec::encode_command;
 use broker::metadata::membership::{JoinRefusal, MembershipCommand, broker_of};
 use broker::metadata::{MetadataCommand, MetadataResult};
 use bytes::Bytes;
@@ -18,6 +18,7 @@ use model::time::Instant;
 use raft_host::Position;
 
 use super::Node;
+use crate::directory::decode_command_upto;
 use crate::frame::{Decline, Frame};
 use crate::limits::{PROPOSAL_BYTES_MAX, PROPOSAL_WAIT_MAX, PROPOSALS_MAX};
 use crate::ports::Output;
@@ -62,16 +63,18 @@ pub(super) struct Proposals {
 
 impl Node {
     pub(super) fn propose(&mut self, asker: Asker, command: &MetadataCommand) {
-        match encode_command(command) {
+        let data =
+            encode_command(command).map_err(|error| MetadataError::LimitReached(error.to_string()));
+        match data.and_then(|data| self.check_allowed(&data).map(|()| data)) {
             Ok(data) => self.enqueue(asker, command, data),
-            Err(error) => self.answer(asker, Err(MetadataError::LimitReached(error.to_string()))),
+            Err(error) => self.answer(asker, Err(error)),
         }
     }
 
     pub(super) fn take_forwarded(&mut self, from: BrokerId, ticket: u64, data: Bytes) {
         let asker = Asker::Peer(from, ticket);
         // An entry that cannot be read would stop every broker that applies it.
-        match decode_command(&data) {
+        match decode_command_upto(&data, self.config.broker.release.levels.highest) {
             Ok(Some(command)) => self.enqueue(asker, &command, data),
             Ok(None) | Err(_) => self.decline(asker, Decline::Unreadable),
         }

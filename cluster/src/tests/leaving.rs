@@ -13,7 +13,7 @@ use super::World;
 
 impl World {
     /// Decommissions a broker through machine 1, and hands its replicas to another.
-    fn decommission(&mut self, broker: u32, heir: u32) {
+    pub(super) fn decommission(&mut self, broker: u32, heir: u32) {
         let (broker, heir) = (BrokerId::new(broker), BrokerId::new(heir));
         let each = self.node(1).image().replicas_on(broker).map(|(tp, state)| {
             let target = state
@@ -31,7 +31,7 @@ impl World {
     }
 
     /// Five voters, of which the last two have no replica.
-    fn of_five(seed: u64) -> Self {
+    pub(super) fn of_five(seed: u64) -> Self {
         let mut world = Self::of(seed, 3);
         world.pass(2_000);
         world.join(0, None);

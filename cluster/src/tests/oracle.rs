@@ -38,7 +38,9 @@ impl Oracle {
                 raft.id()
             );
         }
-        for entry in (before + 1..=raft.applied()).filter_map(|index| raft.entry(index)) {
+        // The newest come first, because the snapshot of a recovery skips billions of indexes.
+        let applied = (before + 1..=raft.applied()).rev();
+        for entry in applied.map_while(|index| raft.entry(index)) {
             assert_eq!(
                 self.entries
                     .entry(entry.index)

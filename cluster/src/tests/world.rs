@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::error::MetadataError;
+use api::levels::Release;
 use api::metadata::BrokerEndpoint;
 use broker::metadata::MetadataResult;
 use broker::metadata::membership::Admitted;
@@ -40,6 +41,8 @@ pub(super) struct Machine {
     pub(super) starts: u64,
     pub(super) is_serving: bool,
     pub(super) may_exit: bool,
+    /// `None` for this release.
+    pub(super) release: Option<Release>,
     /// The lane that finds no room.
     pub(super) full: Option<Lane>,
     /// No write completes before this time.
@@ -128,6 +131,7 @@ impl World {
                 broker,
                 cluster_id: CLUSTER.to_owned(),
                 offsets_partitions: 2,
+                release: machine.release.unwrap_or(Release::THIS),
                 ..BrokerConfig::default()
             }),
             endpoint: BrokerEndpoint {

@@ -154,6 +154,16 @@ fn authenticate(
     image
         .check_invitation(id, now, request.broker, disk_id(request.claim))
         .map_err(explain)?;
+    let (level, levels) = (image.level(), request.levels);
+    if !levels.contains(level) {
+        let age = if levels.highest < level { "old" } else { "new" };
+        return Err(Rejection::new(
+            format!(
+                "the release of this broker is too {age}: it supports {levels}, and the cluster is at level {level}"
+            ),
+            "install the release of the other brokers, which `rapidmq cluster upgrade` shows, and start again with the same token",
+        ));
+    }
     Ok(request)
 }
 

@@ -62,6 +62,7 @@ pub(crate) fn frames() -> Vec<Seed> {
         raft_id: 1 << 32 | 3,
         incarnation: [2; 16],
         first_sequence: 1,
+        highest_level: 1,
         address: Some("two:9393".to_owned()),
     };
     let mut frames = vec![Frame::Hello(hello)];

@@ -16,7 +16,7 @@ use crate::access::{Needs, On};
 use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::mirrors::requests as mirrors;
-use crate::replication::{self, elections, moves, stop};
+use crate::replication::{self, elections, levels, moves, stop};
 use crate::security::{acls, audit, roles, tokens, users};
 use crate::topics::CHANGE;
 use crate::{
@@ -97,6 +97,8 @@ pub(super) const ROUTES: &[Route] = &[
     route!(GET "/errors/{}" LOGIN &[], now |ask| explain(ask.name(0))),
     route!(GET "/v1/cluster" LOGIN &[], now |ask| Ok(Answer::json(&broker::cluster(&ask.visitor)?))),
     route!(GET "/v1/cluster/status" SEE_CLUSTER &[], replication::status),
+    route!(GET "/v1/cluster/level" SEE_CLUSTER &[], levels::show),
+    route!(POST "/v1/cluster/level" ALTER_CLUSTER CHANGE, levels::raise),
     route!(POST "/v1/cluster/elections" ALTER_CLUSTER &[], elections::preferred),
     route!(POST "/v1/cluster/elections/unclean" ALTER_CLUSTER &[], elections::unclean),
     route!(POST "/v1/cluster/moves" ALTER_CLUSTER CHANGE, moves::start),

@@ -16,7 +16,7 @@ use crate::codec::message::api_versions_response::{
 use crate::codec::{self, ResponseHeader, StrBytes, build};
 use crate::config::KafkaConfig;
 use crate::error_map::Code;
-use crate::features::{FEATURES, Feature};
+use crate::features;
 use crate::frame::Request;
 use crate::gather::{Call, Response, Step};
 use crate::versions::{Api, ApiKey, TABLE};
@@ -49,9 +49,9 @@ pub(super) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         .filter(|api| has_subscriptions || !is_telemetry(api.key));
     let response = build!(ApiVersionsResponse {
         api_keys: announced.map(entry).collect(),
-        supported_features: FEATURES.iter().map(supported).collect(),
-        finalized_features_epoch: 0,
-        finalized_features: FEATURES.iter().map(finalized).collect(),
+        supported_features: features::announced(call.config).map(supported).collect(),
+        finalized_features_epoch: features::epoch(call.config),
+        finalized_features: features::announced(call.config).map(finalized).collect(),
     });
     call.respond(&response).map(Step::Done)
 }
@@ -92,19 +92,19 @@ const fn is_telemetry(key: ApiKey) -> bool {
     )
 }
 
-fn supported(feature: &Feature) -> SupportedFeatureKey {
+fn supported((name, [lowest, _, highest]): (&'static str, [i16; 3])) -> SupportedFeatureKey {
     build!(SupportedFeatureKey {
-        name: StrBytes::from(feature.name),
-        min_version: feature.level,
-        max_version: feature.level,
+        name: StrBytes::from(name),
+        min_version: lowest,
+        max_version: highest,
     })
 }
 
-fn finalized(feature: &Feature) -> FinalizedFeatureKey {
+fn finalized((name, [_, level, _]): (&'static str, [i16; 3])) -> FinalizedFeatureKey {
     build!(FinalizedFeatureKey {
-        name: StrBytes::from(feature.name),
-        max_version_level: feature.level,
-        min_version_level: feature.level,
+        name: StrBytes::from(name),
+        max_version_level: level,
+        min_version_level: level,
     })
 }
 

@@ -11,13 +11,14 @@ fn exit_codes_are_distinct_and_at_least_seventy() {
         Reason::RingFailed,
         Reason::CoreStuck,
         Reason::Expelled,
+        Reason::ReleaseTooOld,
     ]
     .map(Reason::exit_code)
     .to_vec();
     assert!(codes.iter().all(|code| *code >= 70));
     codes.sort_unstable();
     codes.dedup();
-    assert_eq!(codes.len(), 6);
+    assert_eq!(codes.len(), 7);
 }
 
 #[test]

@@ -7,6 +7,7 @@
 
 use std::io::{self, BufRead as _, IoSlice, Write};
 use std::net::Ipv4Addr;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use api::ChunkSink;
@@ -42,6 +43,8 @@ pub struct Channel {
     prefixes: BytesMut,
     /// The broker that was dialed.
     wanted: Option<BrokerId>,
+    /// The protocol versions that this end speaks.
+    versions: RangeInclusive<u16>,
     version: u16,
     has_received: bool,
     has_peer_closed: bool,
@@ -56,7 +59,7 @@ impl Channel {
     pub fn dial(own: &Credentials, to: BrokerId, lane: Lane) -> Result<Self, PeerError> {
         let from = own.name().broker;
         let hello = Hello {
-            versions: VERSIONS,
+            versions: own.versions.clone(),
             cluster: own.name().cluster.clone(),
             route: Some(Route { from, to, lane }),
         };
@@ -84,21 +87,20 @@ impl Channel {
     /// # Errors
     /// rustls refuses the configuration.
     pub fn accept(own: &Credentials) -> Result<Self, PeerError> {
-        Ok(Self::new(
-            ServerConnection::new(Arc::clone(&own.server))?.into(),
-        ))
+        let tls = ServerConnection::new(Arc::clone(&own.server))?;
+        Ok(Self::new(tls.into(), own.versions.clone()))
     }
 
     pub(super) fn greet(config: Arc<ClientConfig>, hello: &Hello) -> Result<Self, PeerError> {
         // Host names mean nothing here, and an address keeps rustls from sending one.
-        let mut channel =
-            Self::new(ClientConnection::new(config, Ipv4Addr::UNSPECIFIED.into())?.into());
+        let tls = ClientConnection::new(config, Ipv4Addr::UNSPECIFIED.into())?;
+        let mut channel = Self::new(tls.into(), hello.versions.clone());
         channel.wanted = hello.route.map(|route| route.to);
         channel.send(vec![hello.encode()]);
         Ok(channel)
     }
 
-    fn new(mut tls: Connection) -> Self {
+    fn new(mut tls: Connection, versions: RangeInclusive<u16>) -> Self {
         tls.set_buffer_limit(Some(TURN_BYTES));
         Self {
             tls,
@@ -106,6 +108,7 @@ impl Channel {
             unsealed: ChunkSink::default(),
             prefixes: BytesMut::new(),
             wanted: None,
+            versions,
             version: 0,
             has_received: false,
             has_peer_closed: false,
@@ -154,8 +157,8 @@ impl Channel {
         };
         let hello = Hello::decode(&frame).ok_or(PeerError::Malformed)?;
         self.version = hello
-            .common_version()
-            .ok_or(PeerError::Versions(hello.versions))?;
+            .common_version(self.versions.clone())
+            .ok_or_else(|| self.mismatch(hello.versions))?;
         if hello.cluster != own.cluster {
             return Err(PeerError::OtherCluster);
         }
@@ -171,7 +174,7 @@ impl Channel {
 
     /// Accepts the hello.
     pub fn welcome(&mut self) {
-        assert!(VERSIONS.contains(&self.version), "a hello was checked");
+        assert!(self.versions.contains(&self.version), "a hello was checked");
         self.send(vec![Answer::Welcome(self.version).encode()]);
     }
 
@@ -191,13 +194,24 @@ impl Channel {
         let name = self.peer_name().ok_or(PeerError::Unproven)?;
         require_broker(self.wanted.unwrap_or(name.broker), &name)?;
         match Answer::decode(&frame).ok_or(PeerError::Malformed)? {
-            Answer::Welcome(version) if VERSIONS.contains(&version) => {
+            Answer::Welcome(version) if self.versions.contains(&version) => {
                 self.version = version;
                 Ok(Some(name))
             }
-            Answer::Welcome(version) => Err(PeerError::Versions(version..=version)),
+            Answer::Welcome(version) => Err(self.mismatch(version..=version)),
             Answer::Refused(why) => Err(PeerError::Refused(why)),
         }
+    }
+
+    /// The newest protocol version that both ends speak; zero before the hello.
+    #[must_use]
+    pub const fn version(&self) -> u16 {
+        self.version
+    }
+
+    fn mismatch(&self, theirs: RangeInclusive<u16>) -> PeerError {
+        let own = self.versions.clone();
+        PeerError::Versions { theirs, own }
     }
 
     fn peer_name(&self) -> Option<Name> {

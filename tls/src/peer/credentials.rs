@@ -5,6 +5,7 @@
 //! Invariants: only TLS 1.3 with the hybrid key exchange is offered and accepted.
 //! Source: docs/design/links.md#certificates; RFC 8446.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -55,6 +56,7 @@ pub struct Credentials {
     fingerprint: Fingerprint,
     pub(super) client: Arc<ClientConfig>,
     pub(super) server: Arc<ServerConfig>,
+    pub(super) versions: RangeInclusive<u16>,
 }
 
 impl Credentials {
@@ -85,7 +87,14 @@ impl Credentials {
             fingerprint,
             client: Arc::new(client),
             server: Arc::new(server),
+            versions: super::VERSIONS,
         })
+    }
+
+    /// Offers the protocol versions of another release.
+    #[must_use]
+    pub fn with_versions(self, versions: RangeInclusive<u16>) -> Self {
+        Self { versions, ..self }
     }
 
     /// The name in the certificate.

@@ -8,11 +8,13 @@
 
 use std::ops::RangeInclusive;
 
+use api::levels::Release;
 use bytes::{Buf as _, BufMut as _, Bytes};
 use model::ids::{BrokerId, ShardId};
 
-/// The versions of the peer protocol that this release speaks.
-pub const VERSIONS: RangeInclusive<u16> = 1..=1;
+/// The versions of the peer protocol that this release speaks. They are its feature levels.
+pub const VERSIONS: RangeInclusive<u16> =
+    Release::THIS.levels.lowest..=Release::THIS.levels.highest;
 
 const MAGIC: &[u8] = b"RMQP";
 const JOIN: u8 = 0;
@@ -101,10 +103,8 @@ impl Hello {
     }
 
     /// The newest version that both ends speak.
-    pub(super) fn common_version(&self) -> Option<u16> {
-        VERSIONS
-            .rev()
-            .find(|version| self.versions.contains(version))
+    pub(super) fn common_version(&self, own: RangeInclusive<u16>) -> Option<u16> {
+        own.rev().find(|version| self.versions.contains(version))
     }
 }
 

@@ -92,6 +92,29 @@ fn open() -> (Channel, Channel) {
 }
 
 #[test]
+fn two_releases_use_their_newest_common_version_or_say_which_is_too_old() {
+    let (_, one, two) = cluster();
+    let agree = |dialer, acceptor| {
+        let dialer = one.clone().with_versions(dialer);
+        let mut dialer = Channel::dial(&dialer, BrokerId::new(2), Lane::Control)?;
+        let (mut acceptor, _) = call(&mut dialer, &two.clone().with_versions(acceptor))?;
+        acceptor.welcome();
+        dialer.receive(&output(&mut acceptor))?;
+        dialer.poll_welcome()?;
+        Ok::<_, PeerError>([dialer.version(), acceptor.version()])
+    };
+    assert_eq!(agree(1..=1, 1..=2), Ok([1, 1]));
+    assert_eq!(agree(1..=2, 1..=1), Ok([1, 1]));
+    assert_eq!(agree(1..=3, 2..=4), Ok([3, 3]));
+    assert!(
+        agree(1..=1, 2..=3)
+            .unwrap_err()
+            .to_string()
+            .contains("too old")
+    );
+}
+
+#[test]
 fn frames_arrive_whole_however_the_stream_is_cut() {
     let (mut dialer, mut acceptor) = open();
     let pattern: Bytes = (0..251).cycle().take(600_000).collect();
@@ -153,7 +176,10 @@ fn a_hello_must_agree_with_the_certificate_and_the_acceptor() {
             versions: 7..=9,
             ..hello()
         }),
-        PeerError::Versions(7..=9)
+        PeerError::Versions {
+            theirs: 7..=9,
+            own: VERSIONS
+        }
     );
     let three = issue(&authority, &name(3));
     assert!(matches!(
@@ -170,7 +196,10 @@ fn a_newer_release_may_offer_more_versions_and_fields() {
         ..hello()
     };
     let frame = [&newer.encode()[..], b"more"].concat();
-    assert_eq!(Hello::decode(&frame).unwrap().common_version(), Some(1));
+    assert_eq!(
+        Hello::decode(&frame).unwrap().common_version(VERSIONS),
+        Some(1)
+    );
 }
 
 #[test]

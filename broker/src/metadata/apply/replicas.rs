@@ -114,6 +114,10 @@ impl Step {
             member.is_none_or(|member| member.disk == new.profile.disk),
             "another data directory has joined with this broker id",
         )?;
+        require(
+            new.profile.features.contains(self.image.level()),
+            "the release does not support the feature level of the cluster",
+        )?;
         let (endpoint, profile) = (new.endpoint.clone(), Some(new.profile.clone()));
         match known {
             // A running broker becomes the first of a cluster, and has lost nothing.

@@ -14,6 +14,7 @@ use model::wire::{DecodeError, Reader, RecordKind, Writer};
 use super::super::configs::check::VALUE_BYTES_MAX;
 use super::super::{MetadataCommand, TopicSpec};
 use super::access::{put_acl, take_acl, take_head, take_owner};
+use super::levels::{RAISE_LEVEL, REHEARSE};
 use super::membership::{self, ADMIT, FOUND, INVITE, STATE_HASH};
 use super::replicas::{self, take_epoch};
 use super::users::{put_token, put_user_change, take_name, take_token, take_user_change};
@@ -149,6 +150,8 @@ pub fn decode_command(bytes: &[u8]) -> Result<Option<MetadataCommand>, DecodeErr
         ADOPT_TOPIC => MetadataCommand::AdoptTopic(Box::new(take_spec(body)?), body.u32()?),
         RAISE_EPOCH => MetadataCommand::RaiseEpoch(take_topic_id(body)?, take_epoch(body)?),
         RELEASE_TOPICS => MetadataCommand::ReleaseTopics(take_list(body, 16, take_topic_id)?),
+        RAISE_LEVEL => MetadataCommand::RaiseLevel(body.u16()?),
+        REHEARSE => MetadataCommand::Rehearse,
         FOUND | INVITE | ADMIT | STATE_HASH => membership::take_command(record.kind, body)?.into(),
         kind => match replicas::take_command(kind, body)? {
             Some(command) => MetadataCommand::Replica(command),
@@ -177,6 +180,8 @@ fn put_command(out: &mut Writer, command: &MetadataCommand) {
             out.flag(*is_clean);
         }),
         MetadataCommand::Membership(command) => membership::put_command(out, command),
+        MetadataCommand::RaiseLevel(level) => out.record(RAISE_LEVEL, |out| _ = out.u16(*level)),
+        MetadataCommand::Rehearse => out.record(REHEARSE, |_| {}),
         MetadataCommand::Replica(command) => replicas::put_command(out, command),
         MetadataCommand::CreateTopics(specs) => {
             out.record(CREATE_TOPICS, |out| put_list(out, specs, put_spec));
@@ -205,9 +210,7 @@ fn put_command(out: &mut Writer, command: &MetadataCommand) {
             out.record(ALTER_CONFIGS, |out| put_list(out, changes, put_change));
         }
         MetadataCommand::AllocateProducerIds(broker) => {
-            out.record(ALLOCATE_PRODUCER_IDS, |out| {
-                out.u32(broker.get());
-            });
+            out.record(ALLOCATE_PRODUCER_IDS, |out| _ = out.u32(broker.get()));
         }
         MetadataCommand::AlterQuotas(settings) => {
             out.record(ALTER_QUOTAS, |out| {
@@ -217,9 +220,7 @@ fn put_command(out: &mut Writer, command: &MetadataCommand) {
         MetadataCommand::CreateToken(token) => {
             out.record(CREATE_TOKEN, |out| put_token(out, token))
         }
-        MetadataCommand::RevokeToken(id) => out.record(REVOKE_TOKEN, |out| {
-            out.text(id);
-        }),
+        MetadataCommand::RevokeToken(id) => out.record(REVOKE_TOKEN, |out| _ = out.text(id)),
         MetadataCommand::AdoptTopic(spec, drawn) => put_adopt(out, spec, *drawn),
         MetadataCommand::RaiseEpoch(id, epoch) => put_raise(out, id, *epoch),
         MetadataCommand::ReleaseTopics(ids) => {

@@ -5,11 +5,12 @@
 //! Invariants: a snapshot record extends the broker or topic record before it.
 //! Source: docs/design/controller.md#records.
 
+use api::levels::Levels;
 use api::metadata::{BrokerEndpoint, ListenerEndpoint};
 use api::moves::Duty;
 use model::ids::{BrokerId, MetaIndex, PartitionId, ShardId, TopicPartition};
 use model::offset::LeaderEpoch;
-use model::wire::{DecodeError, Reader, RecordKind, Writer};
+use model::wire::{DecodeError, Reader, Record, RecordKind, Writer};
 
 use super::super::{
     Damage, Election, ElectionKind, Image, KeyRange, PartitionChange, PartitionRequest,
@@ -19,7 +20,9 @@ use super::{
     NAME_BYTES_MAX, put_brokers, put_list, put_topic_id, take_brokers, take_list, take_topic_id,
 };
 
-const REGISTER: RecordKind = first_version(32);
+/// Version 1 of a registration and of a profile lacks the name of the release.
+const REGISTER: RecordKind = second_version(32);
+const REGISTER_1: RecordKind = first_version(32);
 const SET_STANDING: RecordKind = first_version(33);
 const ALTER: RecordKind = first_version(34);
 const ELECT: RecordKind = first_version(35);
@@ -27,7 +30,8 @@ const GROW: RecordKind = first_version(36);
 const REASSIGN: RecordKind = first_version(37);
 const SET_DUTY: RecordKind = first_version(38);
 const REMOVE: RecordKind = first_version(39);
-pub(super) const PROFILE: RecordKind = first_version(96);
+pub(super) const PROFILE: RecordKind = second_version(96);
+pub(super) const PROFILE_1: RecordKind = first_version(96);
 pub(super) const PARTITION: RecordKind = first_version(97);
 pub(super) const MOVE: RecordKind = first_version(98);
 pub(super) const DUTY: RecordKind = first_version(99);
@@ -48,6 +52,10 @@ pub(crate) const TP_BYTES: usize = 20;
 
 pub(crate) const fn first_version(kind: u8) -> RecordKind {
     RecordKind { kind, version: 1 }
+}
+
+pub(crate) const fn second_version(kind: u8) -> RecordKind {
+    RecordKind { kind, version: 2 }
 }
 
 pub(super) fn put_command(out: &mut Writer, command: &ReplicaCommand) {
@@ -96,7 +104,7 @@ pub(super) fn take_command(
     from: &mut Reader<'_>,
 ) -> Result<Option<ReplicaCommand>, DecodeError> {
     Ok(Some(match kind {
-        REGISTER => ReplicaCommand::Register(Box::new(take_registration(from)?)),
+        REGISTER | REGISTER_1 => ReplicaCommand::Register(Box::new(take_registration(from, kind)?)),
         SET_STANDING => {
             let (broker, epoch) = take_process(from)?;
             ReplicaCommand::SetStanding {
@@ -141,12 +149,15 @@ pub(crate) fn put_registration(out: &mut Writer, new: &Registration) {
     });
 }
 
-pub(crate) fn take_registration(from: &mut Reader<'_>) -> Result<Registration, DecodeError> {
+pub(crate) fn take_registration(
+    from: &mut Reader<'_>,
+    kind: RecordKind,
+) -> Result<Registration, DecodeError> {
     Ok(Registration {
         endpoint: take_addresses(from)?,
         incarnation: from.array()?,
         replaces: take_optional(from, Reader::u64)?.map(MetaIndex::new),
-        profile: take_profile(from)?,
+        profile: take_profile(from, kind)?,
         is_clean: from.flag()?,
         is_all_lossy: from.flag()?,
         damage: take_list(from, TP_BYTES, |from| {
@@ -210,12 +221,14 @@ fn put_profile(out: &mut Writer, profile: &Profile) {
         .u16(profile.peer_port)
         .u16(profile.cores)
         .raw(&profile.disk);
-    out.u16(profile.features.0)
-        .u16(profile.features.1)
-        .flag(profile.is_memory_default);
+    out.u16(profile.features.lowest)
+        .u16(profile.features.highest)
+        .flag(profile.is_memory_default)
+        .text(&profile.release);
 }
 
-fn take_profile(from: &mut Reader<'_>) -> Result<Profile, DecodeError> {
+fn take_profile(from: &mut Reader<'_>, kind: RecordKind) -> Result<Profile, DecodeError> {
+    debug_assert!(kind.version <= 2, "the caller has matched the kind");
     Ok(Profile {
         peer_host: from.text(NAME_BYTES_MAX)?.to_owned(),
         peer_port: from.u16()?,
@@ -223,8 +236,15 @@ fn take_profile(from: &mut Reader<'_>) -> Result<Profile, DecodeError> {
             .filter(|cores| *cores > 0)
             .ok_or(illegal("number of cores", 0))?,
         disk: from.array()?,
-        features: (from.u16()?, from.u16()?),
+        features: Levels {
+            lowest: from.u16()?,
+            highest: from.u16()?,
+        },
         is_memory_default: from.flag()?,
+        release: match kind.version {
+            1 => String::new(),
+            _ => from.text(NAME_BYTES_MAX)?.to_owned(),
+        },
     })
 }
 
@@ -390,16 +410,17 @@ fn fits_topic_record(state: &PartitionState) -> bool {
 }
 
 pub(super) fn take_profile_record(
-    from: &mut Reader<'_>,
+    record: &mut Record<'_>,
     image: &mut Image,
 ) -> Result<(), DecodeError> {
+    let from = &mut record.body;
     let id = BrokerId::new(from.u32()?);
     let broker = image
         .brokers
         .get_mut(&id)
         .ok_or(illegal("broker", id.get()))?;
     broker.endpoint.listeners = take_listeners(from)?;
-    broker.profile = Some(take_profile(from)?);
+    broker.profile = Some(take_profile(from, record.kind)?);
     broker.standing = take_choice(from, &STANDINGS)?;
     broker.standing_since = MetaIndex::new(from.u64()?).max(broker.registered_at);
     broker.unfit = take_shards(from)?;

@@ -20,8 +20,8 @@ use super::super::image::TOMBSTONES_MAX;
 use super::super::{BrokerState, Image, PartitionState, TopicState, names};
 use super::users::{put_token, put_user, take_token, take_user};
 use super::{
-    NAME_BYTES_MAX, access, membership, put_brokers, put_configs, put_list, put_topic_id, quotas,
-    replicas, take_brokers, take_configs, take_list, take_topic_id,
+    NAME_BYTES_MAX, access, levels, membership, put_brokers, put_configs, put_list, put_topic_id,
+    quotas, replicas, take_brokers, take_configs, take_list, take_topic_id,
 };
 
 const HEADER: RecordKind = RecordKind {
@@ -96,11 +96,11 @@ pub fn encode_image(image: &Image) -> Bytes {
         "every tombstone is written once"
     );
     let mut out = Writer::new();
-    let mut records = 1_u64;
     out.record(HEADER, |out| {
         out.u64(image.index.get());
         out.u64(image.producer_id_next);
     });
+    let mut records = 1 + levels::put_records(&mut out, image);
     for broker in image.brokers.values() {
         out.record(BROKER, |out| put_broker(out, broker));
         records += 1;
@@ -187,6 +187,14 @@ fn put_logins(out: &mut Writer, image: &Image) -> u64 {
 /// # Errors
 /// The bytes are not a whole, consistent image, or one of a newer release.
 pub fn decode_image(bytes: &[u8]) -> Result<Image, DecodeError> {
+    decode_image_upto(bytes, u16::MAX)
+}
+
+/// Decodes an image as a release does whose highest feature level is `highest`.
+///
+/// # Errors
+/// See [`decode_image`].
+pub fn decode_image_upto(bytes: &[u8], highest: u16) -> Result<Image, DecodeError> {
     let mut from = Reader::new(bytes, "metadata snapshot");
     let mut image = Image::default();
     let mut records = 0_u64;
@@ -206,14 +214,28 @@ pub fn decode_image(bytes: &[u8]) -> Result<Image, DecodeError> {
                 Err(illegal("record count", counted))
             };
         }
+        let level = levels::level_of(record.kind);
         match record.kind {
+            _ if level > Some(highest) => {
+                record.skip()?;
+                records += 1;
+                continue;
+            }
+            kind if level > Some(image.level()) => {
+                return Err(illegal("record above the feature level", kind.kind.into()));
+            }
+            levels::LEVEL => image.features.level = levels::take_level(&mut record.body, records)?,
+            levels::REHEARSED => image.features.is_rehearsed = true,
+            levels::RECOVERY => levels::take_recovery(&mut record.body, &mut image)?,
             HEADER => take_header(&mut record.body, &mut image)?,
             BROKER => take_broker(&mut record.body, &mut image)?,
             BROKER_CONFIG => take_broker_config(&mut record.body, &mut image)?,
             NAMED_CONFIG => take_named_config(&mut record.body, &mut image)?,
             TOPIC => take_topic(&mut record.body, &mut image)?,
             membership::MEMBERSHIP => image.membership = membership::take_record(&mut record.body)?,
-            replicas::PROFILE => replicas::take_profile_record(&mut record.body, &mut image)?,
+            replicas::PROFILE | replicas::PROFILE_1 => {
+                replicas::take_profile_record(&mut record, &mut image)?
+            }
             replicas::PARTITION => replicas::take_partition_record(&mut record.body, &mut image)?,
             replicas::MOVE => replicas::take_move_record(&mut record.body, &mut image)?,
             replicas::DUTY => replicas::take_duty_record(&mut record.body, &mut image)?,

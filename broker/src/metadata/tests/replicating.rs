@@ -1,8 +1,10 @@
 //! Registrations and partition records of a cluster.
 
 mod leaving;
+mod levels;
 mod moving;
 mod plans;
+mod recovering;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,6 +55,7 @@ pub(crate) fn process(broker: u32, incarnation: u128) -> Registration {
             cores: 2,
             disk: [1; 16],
             features: FEATURES,
+            release: "1.0.0".to_owned(),
             is_memory_default: false,
         },
         is_clean: false,

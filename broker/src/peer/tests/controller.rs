@@ -181,6 +181,7 @@ fn registration(image: &Image, id: BrokerId, disk: u8) -> Registration {
             cores: 1,
             disk: [disk; 16],
             features: FEATURES,
+            release: "1.0.0".to_owned(),
             is_memory_default: false,
         },
         is_clean: false,

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use api::access::Denied;
 use api::access::Operation::{Alter, AlterConfigs, CreateTokens, Describe, DescribeConfigs};
 use api::access::Resource::Cluster;
+use api::levels::Raise;
 use api::moves::Reassignment;
 use api::quota::{QuotaChange, Whom};
 use api::token::{Asker, TokenRequest};
@@ -28,6 +29,8 @@ const MOVES_NAMED_MAX: usize = 3;
 pub(super) fn cluster(judge: &mut Judge<'_>, command: &ClusterCommand) -> Ruling {
     match command {
         ClusterCommand::Quorum => needs(judge, Describe, Cluster),
+        ClusterCommand::Levels => needs(judge, Describe, Cluster),
+        ClusterCommand::RaiseLevel(raise) => raise_level(judge, *raise),
         // A broker that joins receives all data, so this is as strong as creating an administrator.
         ClusterCommand::Invite(ttl) => {
             require_current_password(judge)?;
@@ -85,6 +88,16 @@ pub(super) fn cluster(judge: &mut Judge<'_>, command: &ClusterCommand) -> Ruling
             Ok(Review::None)
         }
     }
+}
+
+fn raise_level(judge: &mut Judge<'_>, raise: Raise) -> Ruling {
+    if raise.is_dry_run {
+        return needs(judge, Alter, Cluster);
+    }
+    let detail = format!("level={}", raise.level);
+    let change = ("RAISE_FEATURE_LEVEL", Cluster.to_string(), detail);
+    judge.require_changes(Alter, [change].into_iter())?;
+    Ok(Review::None)
 }
 
 fn moved(wanted: &Reassignment) -> String {

@@ -56,6 +56,7 @@ fn check(image: &Image, certificate: &[u8], claim: [u8; 16]) -> Result<(), Rejec
         address: "127.0.0.1:9393".to_owned(),
         nonce: [0; 16],
         protection: Protection::default(),
+        levels: api::levels::Release::THIS.levels,
     };
     authenticate((image, certificate), NOW, &request.encode()).map(drop)
 }

@@ -116,6 +116,7 @@ fn api_versions_announces_the_table_at_every_version() {
                 ("group.version", 1),
                 ("streams.version", 1),
                 ("transaction.version", 2),
+                ("rapidmq.version", 1),
             ],
         };
         assert_eq!(features.collect::<Vec<_>>(), expected);

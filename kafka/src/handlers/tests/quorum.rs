@@ -162,6 +162,36 @@ fn features_stay_at_their_level_and_say_why() {
 }
 
 #[test]
+fn the_level_of_the_cluster_is_raised_by_the_broker_and_a_refusal_says_why() {
+    let update = build!(FeatureUpdateKey {
+        feature: text("rapidmq.version"),
+        max_version_level: 2,
+    });
+    let mut request = build!(UpdateFeaturesRequest {
+        feature_updates: vec![update.clone()],
+        validate_only: true,
+    });
+    let lacking = MetadataError::InvalidRequest("broker 3 lacks it".to_owned());
+    for (outcome, code) in [
+        (Ok(()), 0),
+        (Err(lacking), 95),
+        (Err(MetadataError::TimedOut), 7),
+    ] {
+        let response = Conversation::new().round(&request, 1, |command| {
+            let Command::Cluster(ClusterCommand::RaiseLevel(raise)) = command else {
+                panic!("{command:?}");
+            };
+            assert_eq!((raise.level, raise.is_dry_run), (2, true));
+            ClusterReply::LevelRaised(outcome.clone()).into()
+        });
+        assert_eq!(response.error_code, code);
+        assert_eq!(response.results.len(), usize::from(code == 0));
+    }
+    request.feature_updates.push(update);
+    assert_eq!(Conversation::new().local(&request, 1).error_code, 95);
+}
+
+#[test]
 fn one_feature_that_is_refused_refuses_all() {
     let update = |name, level| {
         build!(FeatureUpdateKey {
