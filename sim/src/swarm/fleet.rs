@@ -11,6 +11,7 @@ mod damage;
 mod faults;
 mod life;
 mod moves;
+mod upgrades;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -49,6 +50,8 @@ pub(super) struct Fleet {
     pub(super) truth: Truth,
     pub(super) machines: Vec<Machine>,
     pub(super) has_clock_jumped: bool,
+    /// The highest feature level that a node has applied.
+    level: u16,
     plan: Plan,
     factory: SessionFactory,
     /// The spread of a disk's latency.
@@ -86,6 +89,7 @@ pub(super) struct Machine {
     logs_stalled_until: Instant,
     full_until: Instant,
     wall_offset_ms: i64,
+    installed: upgrades::Installed,
 }
 
 pub(super) struct Process {
@@ -184,6 +188,7 @@ impl Fleet {
             notes: Notes::default(),
             truth: Truth::default(),
             has_clock_jumped: false,
+            level: api::levels::BASE_LEVEL,
             plan,
             factory: kafka::session_factory(kafka::KafkaConfig::default()),
         }

@@ -124,6 +124,14 @@ StorageError,
         MoveCancelled,
         /// A decommissioned node exited.
         Removed,
+        /// The feature level rose.
+        LevelRaised,
+        /// A raise was refused because of an older release.
+        RaiseRefused,
+        /// A node served with the previous release after the next one.
+        WentBack,
+        /// The previous release refused to go on.
+        ReleaseRefused,
 /// A topic got another partition.
 PartitionAdded,
         /// A client got NOT_ENOUGH_REPLICAS.

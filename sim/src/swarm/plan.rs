@@ -95,6 +95,12 @@ AddPartition,
         CancelMoves,
         /// An operator decommissions the node, and later lets it join with an empty disk.
         Decommission,
+        /// The node stops in order and returns with the next release.
+        Upgrade,
+        /// The node is killed and returns with the previous release. If that is refused, the next one follows.
+        Downgrade,
+        /// An operator asks for the next feature level.
+        RaiseLevel,
     }
 }
 
@@ -173,6 +179,10 @@ const MOTIFS: &[&str] = &[
     "+200 CutData Follower 900, +0 Move Any 0, +0 Move Any 0, Expansion+0 CancelMoves Any 0, +30 Move Subject 0",
     // The controller dies while a voter leaves.
     "+200 Decommission Controller 0, JointVoters+0 Kill Actor 500",
+    // An upgrade with a step back, and a crash at the raise.
+    "+100 Upgrade Two 100, +500 RaiseLevel Any 0, +100 Downgrade Any 100, +500 Upgrade All 100, +1500 RaiseLevel Any 0, LevelRaised+0 Kill Actor 200, +300 Downgrade Any 50",
+    // The previous release returns while the level is being raised.
+    "+100 Upgrade All 50, +1500 Downgrade Follower 20, +15 RaiseLevel Any 0, +500 RaiseLevel Any 0",
     // A voter restarts after its vote.
     "+100 Kill Controller 300, Vote+0 Kill Actor 1",
     // A voter's newest entry rots before the voter has heard that it is committed.

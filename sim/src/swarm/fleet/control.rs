@@ -43,6 +43,7 @@ impl Fleet {
         while let Some(output) = process.node.poll_output() {
             self.obey_node(process, (at, now), output)?;
         }
+        self.check_level(at, process);
         if process.node.image().index() > self.truth.image.index() {
             self.truth
                 .observe_image(at.node, process.node.image(), &mut self.notes);
@@ -116,7 +117,10 @@ impl Fleet {
                 self.start_cores(process, (at, now), &image);
                 self.post(process, [at, at], Mail::Node(Input::Attached));
             }
-            Output::Serving => process.is_serving = true,
+            Output::Serving => {
+                process.is_serving = true;
+                self.note_serving(at.node);
+            }
             Output::StartFailed(StartError::NoRoom(cause)) => {
                 process.doom = Some((Fault::FillDisk, RESTART_MS));
                 return Err(Fatal::new(Reason::RaftStorageFailed, cause));

@@ -66,14 +66,7 @@ impl Fleet {
             | Fault::MisdirectWrite
             | Fault::MisdirectRead
             | Fault::RotRaft => self.damage(fault, node, lasts_ms),
-            Fault::Reset => {
-                let share = pick(&mut self.net.prng, &[1, 2, 4]);
-                for socket in self.net.sockets(|end| end.owner.node == node) {
-                    if self.net.prng.chance(1, share) {
-                        self.net.reset(socket);
-                    }
-                }
-            }
+            Fault::Reset => self.reset_some(node),
             Fault::Isolate
             | Fault::CutInbound
             | Fault::CutOutbound
@@ -86,6 +79,9 @@ impl Fleet {
             Fault::Elect => self.elect(node, ElectionKind::Preferred),
             Fault::ElectUnclean => self.elect(node, ElectionKind::Unclean),
             Fault::Decommission => self.decommission(node),
+            Fault::Upgrade | Fault::Downgrade | Fault::RaiseLevel => {
+                self.upgrade(fault, node, lasts_ms)
+            }
             // The operator's Kafka client sends these.
             Fault::AddPartition
             | Fault::Move
@@ -150,6 +146,15 @@ impl Fleet {
                 && voters.len() == (nodes - 1) | 1
                 && voters.iter().all(|voter| ids.contains(voter))
         })
+    }
+
+    fn reset_some(&mut self, node: usize) {
+        let share = pick(&mut self.net.prng, &[1, 2, 4]);
+        for socket in self.net.sockets(|end| end.owner.node == node) {
+            if self.net.prng.chance(1, share) {
+                self.net.reset(socket);
+            }
+        }
     }
 
     fn stall(&mut self, fault: Fault, node: usize, until: Instant) {

@@ -71,6 +71,10 @@ impl Fleet {
             self.start_in(node, JOIN_PAUSE_MS);
             return self.ask_to_join(node);
         }
+        if self.is_refused_at_start(node) {
+            return self.start_in(node, 0);
+        }
+        let machine = &mut self.machines[node];
         machine.life += 1;
         machine.backup = self
             .plan
@@ -141,7 +145,10 @@ impl Fleet {
         };
         let now = self.now_at(at.node, clock);
         let (machine, prng) = (&self.machines[at.node], &mut self.net.prng);
-        let config = Arc::new(broker_config(at.node));
+        let config = Arc::new(BrokerConfig {
+            release: machine.installed.release(),
+            ..broker_config(at.node)
+        });
         let settings = NodeConfig {
             broker: Arc::clone(&config),
             endpoint: BrokerEndpoint {
@@ -234,6 +241,7 @@ impl Fleet {
     }
 
     pub(super) fn handle_answer(&mut self, id: u64, result: Result<MetadataResult, MetadataError>) {
+        self.note_raise(id, &result);
         let Ok(MetadataResult::Admitted(Ok(admitted))) = result else {
             return;
         };
@@ -252,6 +260,10 @@ impl Fleet {
     }
 
     pub(super) fn handle_fatal(&mut self, at: Address, fatal: &Fatal) {
+        if fatal.reason == Reason::ReleaseTooOld {
+            self.replace_release(at.node, fatal);
+            return self.end(at.node, Exit::Killed, 50);
+        }
         if fatal.reason == Reason::Expelled {
             // The process may be the first to apply its removal.
             if let Some(image) = self
