@@ -87,7 +87,7 @@ fn the_newest_log_is_chosen_and_a_late_survivor_is_awaited_by_the_elections() {
     world.serve(&[1]);
     world.within(1_000, |world| leaders(world) == logs.len());
     world.join(1, None);
-    world.within(2_000, |world| world.voters(2) == [1, 2, 3]);
+    world.within(2_000, |world| world.voters(2) == [2, 3, 1]);
 }
 
 #[test]
