@@ -243,6 +243,7 @@ impl Ballot {
             .all(|broker| self.has(*broker) || !is_awaited(broker));
         // After a recovery the candidates may lack committed records, so none stands in for another.
         let is_patient = context.now.since(self.opened) < ABSENCE_MAX
+            || image.awaits_first_election(state)
             || state.elr.iter().any(|one| image.awaits_survivor(*one));
         if self.logs.is_empty() || (!is_complete && is_patient) {
             return None;

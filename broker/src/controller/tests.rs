@@ -19,6 +19,7 @@ use model::offset::{LeaderEpoch, Offset};
 use super::growth::ADDING_MAX;
 use super::operator::{plan_preferred, plan_unclean};
 use super::{Action, Event, Note, Process, Refusal};
+use crate::metadata::tests::replicating::recovering::recovered_image;
 use crate::metadata::tests::replicating::{b, tp};
 use crate::metadata::tests::{id, spec, topic_change};
 use crate::metadata::{Damage, MetadataCommand, OFFSETS_TOPIC, ReplicaCommand, metadata_view};
@@ -311,6 +312,27 @@ fn an_election_waits_ten_seconds_for_an_absent_candidate() {
     assert_eq!(rig.roles(), "- - 23");
     rig.wait(500);
     assert_eq!(rig.roles(), "3 3 2");
+}
+
+#[test]
+fn after_a_recovery_the_longer_log_of_a_late_survivor_leads() {
+    let leader = |rig: &Rig| rig.image.partition(tp()).unwrap().leader;
+    let mut rig = Rig::default();
+    rig.image = Arc::new(recovered_image());
+    [1, 3].into_iter().for_each(|node| rig.start(node));
+    rig.node(3).log = log(0, 5);
+    rig.appoint(3);
+    rig.wait(15_000);
+    // The survivor registers, and crashes before it gives a summary.
+    rig.start(2);
+    rig.kill(2);
+    rig.wait(15_000);
+    assert!(!rig.image.awaits_survivor(b(2)));
+    assert_eq!(leader(&rig), None);
+    rig.start(2);
+    rig.node(2).log = log(0, 9);
+    rig.wait(2_000);
+    assert_eq!(leader(&rig), Some(b(2)));
 }
 
 #[test]

@@ -155,6 +155,19 @@ impl Image {
         both.is_some_and(|(recovery, state)| state.registered_at < recovery.index)
     }
 
+    /// Whether a partition has had no leader since the last recovery.
+    ///
+    /// A recovery sets the leader epoch to a multiple of its step, and the first election raises it. A partition that reaches
+    /// such an epoch by itself is mistaken for a recovered one, which only makes one election wait for all candidates.
+    #[must_use]
+    pub fn awaits_first_election(&self, state: &PartitionState) -> bool {
+        let epoch = state.leader_epoch.get();
+        self.recovery.is_some()
+            && state.leader.is_none()
+            && epoch > 0
+            && epoch.is_multiple_of(EPOCHS_SKIPPED)
+    }
+
     /// The name and the fate of every partition but the audit logs.
     #[must_use]
     pub fn fates(&self, recovering: &Recovering) -> Vec<(String, Fate)> {

@@ -4,7 +4,7 @@ mod leaving;
 mod levels;
 mod moving;
 mod plans;
-mod recovering;
+pub(crate) mod recovering;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -52,6 +52,13 @@ fn recover(world: &mut World, survivors: &[u32], holders: &[u32]) -> Fate {
     fate
 }
 
+/// Three survivors that have not started. Brokers 3 and 2 have a log of `t/0`.
+pub(crate) fn recovered_image() -> Image {
+    let mut world = members(&[3, 2]);
+    recover(&mut world, &[1, 2, 3], &[2, 3]);
+    world.image
+}
+
 fn raft_id(image: &Image) -> u64 {
     image.membership().member(b(2)).unwrap().raft_id
 }
