@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use broker::controller::Event;
-use broker::metadata::codec::encode_image;
+use broker::metadata::codec::{encode_image, levels};
 use broker::metadata::membership::MembershipCommand;
 use broker::metadata::{Change, MetadataCommand, MetadataResult};
 use model::fatal::{Fatal, Reason};
@@ -171,7 +171,7 @@ impl Node {
         let hash = (bytes.len() as u64) << 32 | u64::from(crc32c::crc32c(&bytes));
         self.hash = Some((index, hash));
         if self.host.is_leader() {
-            let release = self.config.broker.release.name.to_owned();
+            let release = self.hash_tag();
             self.propose(
                 Asker::Leader,
                 &MembershipCommand::StateHash {
@@ -184,7 +184,12 @@ impl Node {
         }
     }
 
-    /// Another release may encode the same image differently, so only hashes of this one are compared.
+    /// Two builds of one release may differ in their encoding, so the name alone is not enough.
+    fn hash_tag(&self) -> String {
+        format!("{}/{}", self.config.broker.release.name, levels::revision())
+    }
+
+    /// Another build may encode the same image differently, so only hashes with this one's tag are compared.
     fn compare_hash(&self, command: &MetadataCommand) -> Result<(), Fatal> {
         if let MetadataCommand::Membership(command) = command
             && let MembershipCommand::StateHash {
@@ -193,7 +198,7 @@ impl Node {
                 release,
             } = &**command
             && let Some((_, own)) = self.hash.filter(|(at, own)| at == index && own != hash)
-            && release == self.config.broker.release.name
+            && *release == self.hash_tag()
         {
             let what = format!(
                 "the metadata at entry {index} differs from the leader's (hash {own:x}, not {hash:x}), \

@@ -43,6 +43,12 @@ pub const KINDS: &[(RangeInclusive<u8>, u8, u16)] = &[
     (104..=104, 1, 1),
 ];
 
+/// The revision of the encoding. It counts the known records, so every new kind or version raises it by itself.
+#[must_use]
+pub fn revision() -> usize {
+    KINDS.iter().map(|(kinds, ..)| kinds.len()).sum()
+}
+
 /// The level that allows a record; `None` if it is not listed.
 #[must_use]
 pub fn level_of(record: RecordKind) -> Option<u16> {
