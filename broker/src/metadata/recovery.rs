@@ -168,6 +168,17 @@ impl Image {
             && epoch.is_multiple_of(EPOCHS_SKIPPED)
     }
 
+    /// Forgets the tombstones of the entries after `committed`. The logs of those topics then stay on disk as unknown ones.
+    pub fn forget_deletions_after(&mut self, committed: MetaIndex) {
+        while let Some(last) = self.tombstone_order.last().copied()
+            && last.0 > committed
+        {
+            self.tombstone_order.remove_mut(&last);
+            self.tombstones.remove_mut(&last.1);
+        }
+        debug_assert!(self.last_deletion() <= committed, "no later one is left");
+    }
+
     /// The name and the fate of every partition but the audit logs.
     #[must_use]
     pub fn fates(&self, recovering: &Recovering) -> Vec<(String, Fate)> {

@@ -10,7 +10,7 @@ use broker::metadata::apply::PARTITIONS_MAX;
 use broker::metadata::codec::encode_image;
 use bytes::Bytes;
 use model::fatal::{Fatal, Reason};
-use model::ids::{BrokerId, PartitionId, TopicId, TopicPartition};
+use model::ids::{BrokerId, MetaIndex, PartitionId, TopicId, TopicPartition};
 use model::wire::{DecodeError, Reader, Writer};
 use raft_host::hard_state::choose;
 use raft_host::limits::{SNAPSHOT_BYTES_MAX, VOTERS_MAX};
@@ -111,7 +111,7 @@ impl Offer {
 
 impl History {
     /// Replays a metadata log. Entries that it does not know to be committed count too, because the lost voters may have
-    /// committed them.
+    /// committed them. Such an entry removes a topic, but never its logs.
     ///
     /// # Errors
     /// The log is damaged, belongs to another broker or cluster, or needs a newer release.
@@ -132,9 +132,10 @@ impl History {
             ));
         }
         let restored = restore(files, &identity(raft_id, cluster)).map_err(damaged)?;
-        let image = replay(release, &restored, u64::MAX)?;
+        let mut image = replay(release, &restored, u64::MAX)?;
         let snapshot = restored.snapshot.as_ref();
         let covered = snapshot.map_or(0, |snapshot| snapshot.index);
+        image.forget_deletions_after(MetaIndex::new(restored.hard_state.commit.max(covered)));
         let mut entries = restored
             .entries
             .iter()

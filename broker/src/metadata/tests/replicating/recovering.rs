@@ -104,3 +104,15 @@ fn a_partition_without_a_surviving_log_stays_and_waits_for_an_operator() {
     assert_eq!(world.roles(), "- - -");
     assert!(world.elect(2, ElectionKind::Unclean));
 }
+
+#[test]
+fn only_a_committed_deletion_keeps_its_tombstone() {
+    let mut image = members(&[1]).image;
+    let committed = image.index();
+    let later = model::ids::MetaIndex::new(committed.get() + 1);
+    let [old, new] = [8, 9].map(crate::metadata::tests::id);
+    image.put_tombstone(old, committed);
+    image.put_tombstone(new, later);
+    image.forget_deletions_after(committed);
+    assert!(image.is_deleted(old) && !image.is_deleted(new));
+}
