@@ -23,10 +23,17 @@ pub const GENERATION_MAX: u32 = u32::MAX >> GENERATION_SHIFT;
 
 /// Entries that are skipped. Broker epochs are indexes of entries.
 const ENTRIES_SKIPPED: u64 = 1 << 32;
-/// Producer ids that are skipped: four million blocks.
+/// The step in which producer ids are skipped: four million blocks.
 const PRODUCER_IDS_SKIPPED: u64 = 1 << 32;
-/// Leader epochs and partition epochs that are skipped at least.
+/// The step in which leader epochs and partition epochs are skipped.
 const EPOCHS_SKIPPED: u32 = 1 << 16;
+/// The leader epochs among which the hash of a plan chooses.
+const EPOCH_CHOICES: u32 = 256;
+
+const _: () = assert!(
+    GENERATION_MAX * (2 * EPOCH_CHOICES + 1) < i32::MAX.cast_unsigned() / EPOCHS_SKIPPED,
+    "the leader epochs last for all generations"
+);
 
 /// The recoveries that a Raft id descends from. A broker that joins later gets the generation with its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,6 +94,12 @@ impl Generation {
 }
 
 impl Recovering {
+    /// The steps that a counter skips. The hash separates two plans of one generation. The fixed part exceeds the chosen one,
+    /// so the next generation lies beyond both.
+    const fn steps(&self, choices: u32) -> u32 {
+        choices + 2 + self.hash % choices
+    }
+
     /// The survivors that have a log of a partition: its replicas in their order, and then the others.
     fn holders(&self, tp: TopicPartition, state: &PartitionState) -> Vec<BrokerId> {
         let holders = self.survivors.iter().filter(|(_, logs)| logs.contains(&tp));
@@ -223,7 +236,8 @@ impl Image {
         );
         for topic in self.topics() {
             let partitions = topic.records().map(|(tp, state)| {
-                let mut state = recovered_record(state, recovering.assign(topic, tp, state));
+                let assigned = recovering.assign(topic, tp, state);
+                let mut state = recovered_record(state, assigned, recovering.steps(EPOCH_CHOICES));
                 state.set_min_isr(self.min_isr_of(topic));
                 debug_assert!(state.is_consistent(), "the snapshot can be read back");
                 state
@@ -233,8 +247,8 @@ impl Image {
                 ..TopicState::clone(topic)
             });
         }
-        image.producer_id_next =
-            (self.producer_id_next + PRODUCER_IDS_SKIPPED).min(i64::MAX.cast_unsigned());
+        let skipped = PRODUCER_IDS_SKIPPED * u64::from(recovering.steps(MARKS));
+        image.producer_id_next = (self.producer_id_next + skipped).min(i64::MAX.cast_unsigned());
         debug_assert_eq!(image.level(), self.level(), "a recovery is no upgrade");
         image
     }
@@ -268,9 +282,10 @@ impl Image {
 fn recovered_record(
     old: &PartitionState,
     [replicas, candidates]: [Vec<BrokerId>; 2],
+    steps: u32,
 ) -> PartitionState {
     debug_assert!(!replicas.is_empty(), "a partition keeps a replica");
-    let epoch = (old.leader_epoch.get() / EPOCHS_SKIPPED + 2).saturating_mul(EPOCHS_SKIPPED);
+    let epoch = (old.leader_epoch.get() / EPOCHS_SKIPPED + steps).saturating_mul(EPOCHS_SKIPPED);
     debug_assert!(epoch > old.leader_epoch.get(), "no epoch is used again");
     let holed = old.holed.iter().filter(|one| candidates.contains(one));
     PartitionState {

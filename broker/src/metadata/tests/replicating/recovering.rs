@@ -116,3 +116,19 @@ fn only_a_committed_deletion_keeps_its_tombstone() {
     image.forget_deletions_after(committed);
     assert!(image.is_deleted(old) && !image.is_deleted(new));
 }
+
+#[test]
+fn two_plans_of_one_generation_issue_different_numbers_and_the_next_passes_both() {
+    let plan = |image: &Image, hash| {
+        image.recovered(&Recovering {
+            survivors: [(b(2), BTreeSet::from([tp()]))].into(),
+            hash,
+            summary: String::new(),
+        })
+    };
+    let old = members(&[1, 2, 3]).image;
+    let images = [plan(&old, 0), plan(&old, u32::MAX), plan(&plan(&old, 0), 0)];
+    let epoch = |image: &Image| image.partition(tp()).unwrap().leader_epoch;
+    assert!(images.is_sorted_by(|one, next| epoch(one) < epoch(next)));
+    assert!(images.is_sorted_by(|one, next| one.producer_id_next < next.producer_id_next));
+}
