@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::levels::Release;
 use broker::metadata::Image;
-use broker::metadata::codec::encode_image;
+use broker::metadata::codec::{NAME_BYTES_MAX, encode_image};
 use broker::metadata::recovery::{Fate, GENERATION_MAX, Generation, Recovering};
 use model::ids::{BrokerId, TopicPartition, uuid_text};
 use raft_host::limits::{INDEX_MAX, TERM_MAX};
@@ -28,6 +28,9 @@ const TERMS_SKIPPED: u64 = 1 << 20;
 /// Brokers that a summary names.
 const NAMED_MAX: usize = 16;
 
+/// Precedes the summary of an interrupted recovery in that of its repetition.
+const REPEATS: &str = " repeats ";
+
 /// One recovery.
 #[derive(Debug)]
 pub struct Plan {
@@ -41,6 +44,8 @@ pub struct Plan {
     pub fates: Vec<(String, Fate)>,
     /// Logs of partitions that the metadata does not know. They stay on disk.
     pub strays: Vec<(BrokerId, TopicPartition)>,
+    /// The summary of the interrupted recovery that this one repeats.
+    pub repeats: Option<String>,
     /// Stands for the offers.
     pub hash: u32,
     image: Image,
@@ -71,7 +76,7 @@ impl Plan {
         let brokers = Vec::from_iter(offers.iter().map(|offer| offer.broker));
         let members = old.membership().members().map(|(broker, _)| broker);
         let removed = Vec::from_iter(members.filter(|broker| !brokers.contains(broker)));
-        let recovering = Recovering {
+        let mut recovering = Recovering {
             survivors: survivors(&offers, &old),
             hash,
             summary: format!(
@@ -83,10 +88,13 @@ impl Plan {
                 listed(&removed),
             ),
         };
+        let (fates, repeats) = (old.fates(&recovering), repeated(&old));
+        add_losses(&mut recovering.summary, &fates, repeats.as_deref());
         let image = old.recovered(&recovering);
         Ok(Self {
             snapshot: first_snapshot(&image, source, history.term + TERMS_SKIPPED),
-            fates: old.fates(&recovering),
+            fates,
+            repeats,
             strays: strays(&offers, &old),
             offers,
             source,
@@ -229,6 +237,23 @@ fn survivors(offers: &[Offer], image: &Image) -> BTreeMap<BrokerId, BTreeSet<Top
         (offer.broker, logs.collect())
     });
     each.collect()
+}
+
+/// The summary of the first of the recoveries after which no broker has started. Only that one knew the in-sync sets.
+fn repeated(image: &Image) -> Option<String> {
+    let summary = &image.unstarted_recovery()?.summary;
+    summary.rsplit(REPEATS).next().map(str::to_owned)
+}
+
+fn add_losses(summary: &mut String, fates: &[(String, Fate)], repeats: Option<&str>) {
+    let count = |wanted: Fate| fates.iter().filter(|(_, fate)| *fate == wanted).count();
+    let losses = format!(" behind={} lost={}", count(Fate::Behind), count(Fate::Lost));
+    summary.push_str(&losses);
+    summary.extend(repeats.into_iter().flat_map(|earlier| [REPEATS, earlier]));
+    // The decoder of the snapshot refuses a longer text.
+    while summary.len() > NAME_BYTES_MAX {
+        summary.pop();
+    }
 }
 
 fn strays(offers: &[Offer], image: &Image) -> Vec<(BrokerId, TopicPartition)> {

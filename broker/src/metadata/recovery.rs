@@ -71,6 +71,8 @@ pub enum Fate {
     Lost,
     /// No survivor was in sync, so acknowledged records may be missing.
     Behind,
+    /// It has had no leader since an earlier recovery, which replaced its in-sync set.
+    Unsettled,
     /// A survivor was in sync, as far as the metadata knows.
     InSync,
 }
@@ -168,6 +170,14 @@ impl Image {
         both.is_some_and(|(recovery, state)| state.registered_at < recovery.index)
     }
 
+    /// The last recovery, if no survivor has started since.
+    #[must_use]
+    pub fn unstarted_recovery(&self) -> Option<&Recovery> {
+        let mut brokers = self.brokers.keys();
+        let is_unstarted = brokers.all(|broker| self.awaits_survivor(*broker));
+        self.recovery().filter(|_| is_unstarted)
+    }
+
     /// Whether a partition has had no leader since the last recovery.
     ///
     /// A recovery sets the leader epoch to a multiple of its step, and the first election raises it. A partition that reaches
@@ -197,8 +207,15 @@ impl Image {
     pub fn fates(&self, recovering: &Recovering) -> Vec<(String, Fate)> {
         let topics = self.topics().filter(|topic| !topic.is_audit_log());
         let partitions = topics.flat_map(|topic| topic.records());
+        let fate = |tp: TopicPartition, state: &PartitionState| {
+            let fate = recovering.fate(tp, state);
+            match fate == Fate::InSync && self.awaits_first_election(state) {
+                true => Fate::Unsettled,
+                false => fate,
+            }
+        };
         let fates: Vec<_> = partitions
-            .map(|(tp, state)| (self.name_of(tp), recovering.fate(tp, state)))
+            .map(|(tp, state)| (self.name_of(tp), fate(tp, state)))
             .collect();
         debug_assert!(fates.len() as u64 <= self.partitions, "each has one fate");
         fates

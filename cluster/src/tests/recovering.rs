@@ -135,6 +135,8 @@ fn a_recovery_that_was_cut_off_is_finished_by_the_next_plan() {
     world.carry_out(&first, 4);
     let second = world.plan(&[3, 4]).unwrap();
     assert_eq!((second.source.get(), second.generation()), (5, 2));
+    let earlier = format!("plan={:08x} ", first.hash);
+    assert!(second.repeats.as_ref().unwrap().starts_with(&earlier));
     [3, 4]
         .into_iter()
         .for_each(|at| world.carry_out(&second, at));

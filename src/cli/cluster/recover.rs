@@ -148,6 +148,8 @@ fn describe(plan: &Plan, hash: &str) -> Value {
         "removed": plan.removed.iter().map(|broker| broker.get()).collect::<Value>(),
         "in_sync": with(Fate::InSync).len(),
         "behind": with(Fate::Behind),
+        "unsettled": with(Fate::Unsettled),
+        "repeats": plan.repeats,
         "lost": with(Fate::Lost),
         "unknown": strays.collect::<Value>(),
     })
@@ -165,6 +167,11 @@ fn show(plan: &Value, format: Format) -> Result<(), Failure> {
         "{} partition(s) had an in-sync survivor at that index; later changes of topics, users and rights are lost",
         plan["in_sync"]
     ))?;
+    if let Some(earlier) = plan["repeats"].as_str() {
+        output::line(&format!(
+            "this plan repeats an interrupted one, whose losses still hold: {earlier}"
+        ))?;
+    }
     for (key, what) in [
         (
             "removed",
@@ -173,6 +180,10 @@ fn show(plan: &Value, format: Format) -> Result<(), Failure> {
         (
             "behind",
             "partition(s) had no in-sync survivor, and may lack acknowledged records",
+        ),
+        (
+            "unsettled",
+            "partition(s) had no leader since an earlier recovery, and may lack acknowledged records",
         ),
         (
             "lost",

@@ -132,3 +132,10 @@ fn two_plans_of_one_generation_issue_different_numbers_and_the_next_passes_both(
     assert!(images.is_sorted_by(|one, next| epoch(one) < epoch(next)));
     assert!(images.is_sorted_by(|one, next| one.producer_id_next < next.producer_id_next));
 }
+
+#[test]
+fn a_repeated_recovery_claims_no_in_sync_survivor() {
+    let mut world = members(&[1]);
+    assert_eq!(recover(&mut world, &[2, 3], &[2, 3]), Fate::Behind);
+    assert_eq!(recover(&mut world, &[2, 3], &[2, 3]), Fate::Unsettled);
+}
