@@ -21,6 +21,7 @@ pub mod error;
 pub mod fault;
 pub mod group;
 pub mod invitation;
+pub mod levels;
 pub mod login;
 pub mod metadata;
 pub mod mirror;

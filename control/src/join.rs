@@ -9,6 +9,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use api::levels::Levels;
 use broker::metadata::membership::Admitted;
 use cluster::joining::{
     JoinAnswer, JoinRequest, KeyFile, PendingJoin, Protection, Rejection, Seat, Token,
@@ -52,6 +53,8 @@ pub struct Applicant<'a> {
     pub port: &'a PeerPort,
     /// Its security settings.
     pub protection: Protection,
+    /// The feature levels of its release.
+    pub levels: Levels,
     /// Has a message once the operator asks for a stop.
     pub stop: &'a Receiver<()>,
 }
@@ -73,6 +76,7 @@ impl Applicant<'_> {
             address: self.port.advertised.clone(),
             nonce: keys::random()?,
             protection: self.protection,
+            levels: self.levels,
         };
         let (rejection, error): (_, fn(Rejection) -> ControlError) =
             match self.await_answer(request)? {

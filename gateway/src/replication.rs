@@ -9,6 +9,7 @@ pub(crate) mod bulletin;
 mod chronicle;
 pub(crate) mod elections;
 mod findings;
+pub(crate) mod levels;
 pub(crate) mod moves;
 pub(crate) mod stop;
 pub(crate) mod watch;

@@ -129,6 +129,7 @@ fn apply(
         is_automatic: config.join.is_none(),
         port: &port,
         protection: peers::protection(config),
+        levels: config.broker.release.levels,
         stop,
     };
     applicant.apply()?;

@@ -2,7 +2,7 @@
 //!
 //! Owns: their list.
 //! Never: speaks Kafka's protocol, which has no API for them.
-//! Invariants: each verb works on any broker of the cluster.
+//! Invariants: each verb but `recover` works on any running broker of the cluster.
 //! Source: ADR-0038.
 
 mod before_stop;
@@ -12,7 +12,9 @@ mod invite;
 mod may_stop;
 mod moves;
 mod plan;
+mod recover;
 mod status;
+mod upgrade;
 
 use api::moves::Duty;
 use clap::Subcommand;
@@ -40,6 +42,10 @@ pub(crate) enum Verb {
     /// Practise failures: inflict a fault that ends by itself, and time the recovery.
     #[command(subcommand)]
     GameDay(game_day::Verb),
+    /// Show the release of each broker, and raise the feature level when all support a higher one.
+    Upgrade(upgrade::Upgrade),
+    /// Let stopped brokers go on after most voters' disks are lost for good.
+    Recover(recover::Recover),
 }
 
 /// Runs a cluster verb.
@@ -57,5 +63,7 @@ pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
         Verb::Decommission(args) => moves::empty(args, Duty::Leaving),
         Verb::MayStop(args) => may_stop::run(args),
         Verb::GameDay(verb) => game_day::run(verb),
+        Verb::Upgrade(args) => upgrade::run(args),
+        Verb::Recover(args) => recover::run(args),
     }
 }

@@ -215,6 +215,14 @@ fn follower_that_is_cut_off_sends_its_consumers_back() {
 }
 
 #[test]
+fn follower_that_does_not_hear_the_controller_sends_its_consumers_back() {
+    let mut trio = with_records();
+    assert_eq!(trio.get(1, near(0)), Some(Ok(vec![(0, 1), (1, 1)])));
+    trio.notify(1, Notice::Lease(Instant::ZERO));
+    assert_eq!(trio.get(1, near(0)), to(0));
+}
+
+#[test]
 fn follower_outside_the_isr_serves_nobody_even_if_it_has_not_heard_of_that() {
     for is_behind in [false, true] {
         let mut trio = with_records();
