@@ -15,6 +15,7 @@ use storage::format::frame::{CrossMark, Frame, FrameKind};
 use storage::format::index_file::IndexFile;
 use storage::format::journal::{self, JournalHeader};
 use storage::format::manifest::{self, ManifestHeader};
+use storage::format::scrub::Bookmark;
 use storage::format::segment::{GroupHeader, SegmentHeader};
 use storage::format::snapshot::SnapshotFile;
 use storage::format::superblock::Superblock;
@@ -56,6 +57,7 @@ fn everything(bytes: &[u8]) {
         ManifestHeader::decode(bytes).is_ok(),
         SegmentHeader::decode(bytes).is_ok(),
         IndexFile::decode(bytes).is_ok(),
+        Bookmark::decode(bytes).is_ok(),
         SnapshotFile::decode(bytes).is_ok(),
         group_of_segment(bytes, &uid),
         group(FrameKind::Journal, bytes),

@@ -189,6 +189,7 @@ impl DirectDisk {
             | FileOp::Truncate { .. }
             | FileOp::Compact(_)
             | FileOp::Cut(_)
+            | FileOp::Repair(_)
             | FileOp::Space => Target::Path,
         };
         let request = FileRequest {

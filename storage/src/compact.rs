@@ -8,7 +8,7 @@
 //! Source: docs/design/kafka.md#compaction, docs/design/storage.md#retention; KIP-534.
 
 mod keys;
-mod output;
+pub(crate) mod output;
 mod progress;
 mod reading;
 mod sieve;

@@ -16,6 +16,7 @@ pub mod index_file;
 pub mod journal;
 pub mod layout;
 pub mod manifest;
+pub mod scrub;
 pub mod segment;
 pub mod snapshot;
 pub mod superblock;

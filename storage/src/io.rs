@@ -23,6 +23,7 @@ use crate::cut::{CutJob, CutResult};
 use crate::disk::IoError;
 use crate::ids::{FileKey, IoId};
 use crate::log::SealedSegment;
+use crate::repair::{RepairJob, RepairOutcome};
 
 /// The maximum size of the initial contents of a new file: both copies of a segment header.
 pub const HEAD_BYTES_MAX: usize = 2 * BLOCK_BYTES;
@@ -140,6 +141,8 @@ pub enum FileOp {
     Compact(Box<Job>),
     /// Run the file work of a truncation. A follower waits for it, so it must not wait for a compaction.
     Cut(Box<CutJob>),
+    /// Run one step of a repair. It must not wait for a compaction.
+    Repair(Box<RepairJob>),
     /// Report free and total bytes of the file system.
     Space,
 }
@@ -160,6 +163,8 @@ pub enum IoOutcome {
     Compacted(Vec<SealedSegment>),
     /// `Cut`: the result, which the manifest does not have yet.
     Cut(Box<CutResult>),
+    /// `Repair`: the result of the step.
+    Repair(RepairOutcome),
     /// `Space`.
     Space {
         /// Bytes free for this process.

@@ -2,7 +2,7 @@
 //!
 //! Owns: on-disk format, journal, segments, manifest, indexes, recovery verdicts, retention plans.
 //! Never: performs I/O except through the [`disk::Disk`] trait at start and in `check`; reads a clock.
-//! Invariants: I1 to I16 of docs/design/storage.md#invariants.
+//! Invariants: I1 to I17 of docs/design/storage.md#invariants.
 //! Source: docs/design/storage.md#layout, ADR-0004.
 //!
 //! Each module imports only modules above it in this table.
@@ -14,13 +14,14 @@
 //! | [`log`] | One partition in memory: offsets, write buffer, segment list, producers. |
 //! | [`disk`], [`mod@compact`] | Blocking file access, and the compaction job that uses it. |
 //! | [`recovery`], [`check`] | Reading a data directory at start and offline. |
-//! | [`cut`] | The job that splits a segment for a truncation. |
+//! | [`cut`], [`repair`] | The jobs that split a segment for a truncation, and that write a damaged one again. |
 //! | [`io`], `config` | The I/O of a running store, free space, the watchdog, and their limits. |
 //! | `manifest`, `cache`, `schedule`, `shared` | The services that the next three parts share. |
 //! | `journal` | Group commit and the journal files. |
 //! | `segments` | Flushing, sealing, retention and the replacement of segments. |
 //! | `read` | Fetches and timestamp lookups. |
 //! | `cuts` | Truncating a follower's log and starting it over. |
+//! | `repairs`, `scrub` | Filling holes from another replica, and finding them early. |
 //! | [`store`] | The state machine that joins the parts. |
 #![forbid(unsafe_code)]
 
@@ -40,7 +41,10 @@ pub mod log;
 mod manifest;
 mod read;
 pub mod recovery;
+pub mod repair;
+mod repairs;
 mod schedule;
+mod scrub;
 mod segments;
 mod shared;
 pub mod store;
@@ -53,6 +57,7 @@ pub use io::alarm::{Alarm, SpaceLevel, SpaceLimit, SpaceLimits, StallLimits};
 pub use io::{FileOp, Io, IoOutcome, Zeros};
 pub use log::{
     Admit, Compaction, Durability, Election, Gap, Health, LogConfig, LogSummary, ORIGIN_BYTES_MAX,
-    Origin, ReadOutcome, Refusal, ReplicaRead, Role, TimeLookup,
+    Origin, ReadOutcome, Refusal, RepairFailure, RepairStep, ReplicaRead, Role, TimeLookup,
 };
+pub use scrub::ScrubPace;
 pub use store::{Appended, Store, StoreConfig, StoreEvent};

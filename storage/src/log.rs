@@ -9,6 +9,7 @@ mod append;
 mod checkpoint;
 pub mod epochs;
 pub mod index;
+mod mending;
 pub mod producers;
 mod replica;
 mod sealed;
@@ -26,7 +27,8 @@ use smallvec::SmallVec;
 
 pub use sealed::SealedSegment;
 pub use terms::{
-    Election, Gap, Health, LogSummary, ORIGIN_BYTES_MAX, Origin, Refusal, ReplicaRead, Role,
+    Election, Gap, Health, LogSummary, ORIGIN_BYTES_MAX, Origin, Refusal, RepairFailure,
+    RepairStep, ReplicaRead, Role,
 };
 
 /// When an append counts as stored.
@@ -176,4 +178,9 @@ pub struct LogExtent {
 /// The transaction marker in a batch, if it is one.
 pub(crate) fn marker_of(batch: &[u8], info: &BatchInfo) -> Option<Marker> {
     Marker::read(batch, info).ok().flatten()
+}
+
+/// Whether a batch only stands for removed offsets.
+pub(crate) fn is_filler(info: &BatchInfo) -> bool {
+    info.is_empty() && info.producer.is_none()
 }

@@ -8,6 +8,7 @@
 mod blocks;
 mod index_load;
 mod lookup;
+mod scrub;
 mod verbatim;
 mod verify;
 
@@ -30,6 +31,7 @@ use crate::segments::Segments;
 use crate::shared::Shared;
 use blocks::{BlockReads, Demand, PREFETCH_BYTES, PREFETCH_READS_MAX};
 use index_load::IndexLoads;
+pub(crate) use scrub::Scrubbed;
 
 /// The reader of one store.
 #[derive(Debug, Default)]
@@ -73,7 +75,10 @@ impl Reader {
             // The caller may hold the id of a deleted log.
             return ReadOutcome::Damaged(from);
         };
-        let upto = upto.min(log.log_end);
+        let Some(upto) = log.mending.limit_read(from, upto.min(log.log_end)) else {
+            // A repair has not ended yet.
+            return ReadOutcome::Damaged(from);
+        };
         let buffer_start = log.buffer.first_offset().unwrap_or(log.log_end);
         debug_assert!(
             buffer_start == log.segment_upto,
@@ -214,10 +219,7 @@ impl Reader {
         };
         let Some(block) = index.block_of(offset) else {
             // An index rebuilt from a corrupt segment may not cover all its offsets.
-            let hole = Hole {
-                from: offset,
-                upto: segment.upto,
-            };
+            let hole = segment.unindexed_from(offset);
             Segments::record_hole(sources.shared, id, hole);
             return Fetching::Damaged;
         };
@@ -261,5 +263,21 @@ impl Reader {
     #[cfg(test)]
     pub(crate) fn reads_in_flight(&self) -> usize {
         self.reads.in_flight()
+    }
+}
+
+impl Segment {
+    /// The offsets from `from` on for which the index has no block.
+    fn unindexed_from(&self, from: Offset) -> Hole {
+        debug_assert!(self.contains(from), "the hole is inside the segment");
+        let first = self
+            .index
+            .as_ref()
+            .and_then(|index| index.entries().first());
+        let later = first.map(|entry| entry.base).filter(|base| *base > from);
+        Hole {
+            from,
+            upto: later.unwrap_or(self.upto),
+        }
     }
 }

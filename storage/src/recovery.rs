@@ -47,7 +47,7 @@ mod replica;
 pub(crate) mod rescue;
 pub(crate) mod segment_batches;
 mod segment_walk;
-mod stream;
+pub(crate) mod stream;
 pub mod superblock;
 
 pub use failure::RecoverError;

@@ -52,7 +52,7 @@ pub enum StoreEvent {
     LogStartMoved(LogId),
     /// A truncation, a start-over or a skipped gap is complete and durable.
     Cut(LogId),
-    /// A replicated log has a new hole.
+    /// A replicated log has a new hole, or the scrub has found one in a sole log.
     Holed(LogId),
     /// A condition that an operator must know about.
     Alarm(Alarm),

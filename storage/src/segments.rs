@@ -19,6 +19,7 @@ mod wall;
 use std::collections::{BTreeMap, VecDeque};
 
 use model::ids::TopicPartition;
+use model::invariant;
 use model::limits::BLOCK_BYTES;
 use model::offset::Offset;
 use model::time::Now;
@@ -155,6 +156,48 @@ impl Segments {
         segments.push_back(segment);
         self.derived.write_index(shared, at);
         self.derived.account_index(&mut shared.logs, at);
+    }
+
+    /// Lets a repaired segment replace those that begin in its range. Returns the manifest record and the paths to remove.
+    pub(crate) fn swap_in(
+        &mut self,
+        shared: &mut Shared,
+        now: Now,
+        id: LogId,
+        made: &SealedSegment,
+    ) -> (u64, Vec<String>) {
+        let segment = adopt_segment(now, self.new_key(), made);
+        let at = SegmentAt {
+            log: id,
+            segment: segment.key,
+        };
+        let Some(record) = segment.replacement(id) else {
+            invariant!("a repair sets `clean_upto` on its output")
+        };
+        let log = shared.logs.live_mut(id);
+        let from = log.segments.partition_point(|old| old.base < made.base);
+        let upto = log.segments.partition_point(|old| old.base < made.upto);
+        let is_inside = |old: &mut Segment| (made.base..made.upto).contains(&old.base);
+        let mut paths = Vec::new();
+        for old in log
+            .segments
+            .drain(from..upto)
+            .chain(log.missing.extract_if(.., is_inside))
+        {
+            assert!(old.is_sealed(), "a repair replaces only sealed segments");
+            assert!(
+                old.upto <= made.upto,
+                "the new segment has all their offsets"
+            );
+            paths.extend(self.release_segment(&mut shared.outbox, log.partition, old));
+        }
+        log.segments.insert(from, segment);
+        log.compaction_record = shared.manifest.push(record);
+        let record = log.compaction_record;
+        shared.cache.remove_range(id, made.base, made.upto);
+        self.derived.write_index(shared, at);
+        self.derived.account_index(&mut shared.logs, at);
+        (record, paths)
     }
 
     /// The writer of indexes and producer snapshots.

@@ -7,6 +7,7 @@
 
 mod append;
 mod completion;
+mod heal;
 mod lifecycle;
 mod open;
 mod prefetch;
@@ -30,6 +31,9 @@ use crate::log::LogBounds;
 use crate::log::state::Log;
 use crate::log::table::Logs;
 use crate::read::{Reader, Sources};
+use crate::repairs::Repairs;
+use crate::repairs::rebuild::Rebuilds;
+use crate::scrub::Scrubber;
 use crate::segments::Segments;
 use crate::segments::compaction::Compactor;
 use crate::segments::retention::RetentionCursor;
@@ -60,6 +64,9 @@ pub struct Store {
     retention: RetentionCursor,
     compactor: Compactor,
     cuts: Cuts,
+    repairs: Repairs,
+    rebuilds: Rebuilds,
+    scrubber: Scrubber,
     watchdog: Watchdog,
     arena: Arena,
     stop: StopPhase,
@@ -112,6 +119,8 @@ impl Store {
             self.reader.poll_timeout(),
             self.shared.space.next_poll().filter(|_| is_serving),
             self.watchdog.next_look(),
+            self.scrubber.poll_timeout().filter(|_| is_serving),
+            self.rebuilds.poll_timeout().filter(|_| is_serving),
             is_serving.then(|| self.retention.next_tick()),
         ];
         candidates.into_iter().flatten().min()
@@ -134,6 +143,7 @@ impl Store {
             if self.retention.next_tick() <= now.instant {
                 self.clean_next_logs(now);
             }
+            self.handle_healing_timeout(now);
         }
         let oldest = self.shared.outbox.oldest_write();
         if let Some(alarm) = self.watchdog.handle_timeout(now.instant, oldest)? {

@@ -40,7 +40,7 @@ impl Sink {
                 Ok(len) => IoOutcome::Done { len },
                 Err(error) => IoOutcome::Failed(error),
             },
-            FileOp::Load { .. } | FileOp::Compact(_) | FileOp::Cut(_) => {
+            FileOp::Load { .. } | FileOp::Compact(_) | FileOp::Cut(_) | FileOp::Repair(_) => {
                 IoOutcome::Failed(IoError::NotFound)
             }
             FileOp::Space => IoOutcome::Space {

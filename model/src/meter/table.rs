@@ -97,6 +97,14 @@ crate::meters! {
         compaction_left: Gauge = "rapidmq_compaction_remaining_bytes" Bytes ["core"],
         /// Compactions that failed or lacked disk space; each is retried after ten minutes.
         compactions_failed: Counter = "rapidmq_compaction_failures_total" Count ["core"],
+        /// Bytes that the scrub has read from the device.
+        scrubbed: Counter = "rapidmq_scrub_read_bytes_total" Bytes ["core"],
+        /// Passes of the scrub that reached the last log.
+        scrubs: Counter = "rapidmq_scrub_passes_total" Count ["core"],
+        /// Unreadable ranges that were found while the broker ran.
+        holes: Counter = "rapidmq_holes_found_total" Count ["core"],
+        /// Damaged or missing segments that were written again with the records of another replica.
+        repairs: Counter = "rapidmq_repaired_segments_total" Count ["core"],
         /// Free bytes of the device, as last asked.
         free: Gauge = "rapidmq_disk_free_bytes" Bytes [],
         /// Size of the device.
@@ -125,6 +133,12 @@ crate::meters! {
         refused: Counter = "rapidmq_appends_refused_total" Count ["core"],
         /// Bytes of records that clients fetched.
         fetched: Counter = "rapidmq_fetched_bytes_total" Bytes ["core"],
+        /// Replicas with a hole whose last repair failed. The log names the range and the reason.
+        unrepaired: Gauge = "rapidmq_unrepaired_replicas" Count ["core"],
+        /// Samples of a follower's log that were compared with the leader's.
+        comparisons: Counter = "rapidmq_replica_comparisons_total" Count ["core"],
+        /// Samples in which the two replicas held different records.
+        mismatches: Counter = "rapidmq_replica_mismatches_total" Count ["core"],
         /// Logins and renewals that succeeded.
         logins: ByName<Counter> = "rapidmq_logins_total" Count ["mechanism"],
         /// Logins that were refused because the password or token was wrong.

@@ -151,6 +151,13 @@ fn attempt(root: &Path, op: &FileOp, target: &Target) -> io::Result<Done> {
             let mut disk = FsDisk::of_running(root, &compact::Progress::default());
             Ok((IoOutcome::Cut(job.run(&mut disk).map_err(errno_of)?), None))
         }
+        FileOp::Repair(job) => {
+            let mut disk = FsDisk::of_running(root, &compact::Progress::default());
+            Ok((
+                IoOutcome::Repair(job.run(&mut disk).map_err(errno_of)?),
+                None,
+            ))
+        }
         FileOp::Space => {
             let (free, total) = space(root)?;
             Ok((IoOutcome::Space { free, total }, None))

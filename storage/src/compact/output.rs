@@ -6,6 +6,8 @@
 //! without one is unfinished.
 //! Source: docs/design/storage.md#layout, docs/design/storage.md#retention.
 
+use std::ops::Range;
+
 use model::batch::{BatchBuilder, BatchInfo, stamp_offset_epoch};
 use model::ids::TopicPartition;
 use model::limits::BLOCK_BYTES;
@@ -34,17 +36,19 @@ const _: () = assert!(
 );
 
 /// The start of a new segment.
-pub(super) struct Origin {
-    pub(super) log: LogId,
-    pub(super) tp: TopicPartition,
-    pub(super) base: Offset,
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Origin {
+    pub(crate) log: LogId,
+    pub(crate) tp: TopicPartition,
+    pub(crate) base: Offset,
     /// Chain hash before it.
-    pub(super) chain: u64,
+    pub(crate) chain: u64,
     /// When its tombstones were first seen.
-    pub(super) seen: Vec<Seen>,
+    pub(crate) seen: Vec<Seen>,
 }
 
 /// A range of offsets whose records were removed.
+#[derive(Clone, Debug, PartialEq, Eq)]
 struct Run {
     from: Offset,
     upto: Offset,
@@ -52,7 +56,8 @@ struct Run {
 }
 
 /// A segment that is being written.
-pub(super) struct Output {
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Output {
     origin: Origin,
     uid: Uid,
     path: String,
@@ -73,7 +78,7 @@ pub(super) struct Output {
 
 impl Output {
     /// Starts an empty segment.
-    pub(super) fn new(origin: Origin, uid: Uid) -> Self {
+    pub(crate) fn new(origin: Origin, uid: Uid) -> Self {
         Self {
             path: segment_path(origin.tp, origin.base, &uid),
             uid,
@@ -92,23 +97,23 @@ impl Output {
     }
 
     /// Its file.
-    pub(super) fn path(&self) -> &str {
+    pub(crate) fn path(&self) -> &str {
         &self.path
     }
 
     /// Bytes so far.
-    pub(super) fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         self.written + (self.buffer.len() + self.payload.len()) as u64
     }
 
     /// Adds a batch that stays.
-    pub(super) fn push(&mut self, batch: &[u8]) -> Result<(), IoError> {
+    pub(crate) fn push(&mut self, batch: &[u8]) -> Result<(), IoError> {
         self.end_run()?;
         self.add(batch)
     }
 
     /// Leaves a batch out.
-    pub(super) fn skip(&mut self, info: &BatchInfo) -> Result<(), IoError> {
+    pub(crate) fn skip(&mut self, info: &BatchInfo) -> Result<(), IoError> {
         let epoch = info.leader_epoch.unwrap_or_default();
         let upto = info.end_offset();
         if let Some(run) = &mut self.run
@@ -125,6 +130,31 @@ impl Output {
             epoch,
         });
         Ok(())
+    }
+
+    /// Adds empty batches for a range of offsets.
+    pub(crate) fn skip_range(
+        &mut self,
+        range: Range<Offset>,
+        epoch: LeaderEpoch,
+    ) -> Result<(), IoError> {
+        assert!(self.run.is_none(), "a repair leaves no batch out");
+        let mut from = range.start;
+        while from < range.end {
+            let upto = from
+                .checked_add(RUN_MAX)
+                .map_or(range.end, |upto| upto.min(range.end));
+            self.run = Some(Run { from, upto, epoch });
+            self.end_run()?;
+            from = upto;
+        }
+        Ok(())
+    }
+
+    /// The chain hash after the batches so far.
+    pub(crate) fn chain(&self) -> u64 {
+        debug_assert!(self.run.is_none(), "the hash covers the empty batches");
+        self.chain
     }
 
     fn end_run(&mut self) -> Result<(), IoError> {
@@ -212,7 +242,7 @@ impl Output {
     }
 
     /// Writes the buffer once it is large.
-    pub(super) fn write_if_large<W: Workshop>(&mut self, disk: &mut W) -> Result<(), IoError> {
+    pub(crate) fn write_if_large<W: Workshop>(&mut self, disk: &mut W) -> Result<(), IoError> {
         match self.buffer.len() >= WRITE_BYTES {
             true => self.write(disk),
             false => Ok(()),
@@ -231,7 +261,7 @@ impl Output {
     }
 
     /// Completes the file; `last` is the newest segment that it replaces.
-    pub(super) fn finish<W: Workshop>(
+    pub(crate) fn finish<W: Workshop>(
         &mut self,
         disk: &mut W,
         last: &Source,

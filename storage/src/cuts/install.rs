@@ -150,6 +150,10 @@ impl Plan {
 
     /// The write of the producers at the cut. Recovery ignores the file until the manifest has its generation.
     pub(super) fn snapshot(&self, log: &Log) -> FileOp {
+        let path = snapshot_path(self.partition, self.cut.upto);
+        if log.mending.is_unsaved {
+            return FileOp::Remove { path };
+        }
         let file = self
             .producers
             .to_snapshot((log.id, self.cut.generation), (self.cut.upto, self.chain));
@@ -158,7 +162,7 @@ impl Plan {
             invariant!("a bounded producer table can be archived");
         }
         FileOp::Replace {
-            path: snapshot_path(self.partition, self.cut.upto),
+            path,
             contents: Bytes::from(envelope.parts().concat()),
         }
     }
@@ -192,6 +196,8 @@ impl Plan {
             "the batches after a cut get undo steps"
         );
         log.producers = self.producers;
+        // The cut may have skipped a gap, or rebuilt the producers over unreadable groups.
+        log.mending.is_blind = true;
         log.move_empty_buffer(cut.upto, self.chain);
         log.finish_cut(cut);
         // After damage, the manifest's seal may claim more than the part that remains.

@@ -61,6 +61,12 @@ pub fn manifest_path(shard: ShardId, generation: u64) -> String {
     text(format_args!("core-{shard}/manifest.{generation:020}"))
 }
 
+/// The bookmark of a core's scrub.
+#[must_use]
+pub fn scrub_path(shard: ShardId) -> String {
+    format!("core-{shard}/scrub")
+}
+
 /// The generation of a manifest file's name.
 #[must_use]
 pub fn parse_manifest(name: &str) -> Option<u64> {

@@ -230,14 +230,20 @@ impl MemoryIo {
                 self.require(disk, BLOCK_BYTES as u64)?;
                 return job.run(disk).map(IoOutcome::Cut);
             }
-            FileOp::Space => {
-                return Ok(IoOutcome::Space {
-                    free: self.capacity.saturating_sub(self.used(disk)),
-                    total: self.capacity,
-                });
+            FileOp::Repair(job) => {
+                self.require(disk, BLOCK_BYTES as u64)?;
+                return job.run(disk).map(IoOutcome::Repair);
             }
+            FileOp::Space => return Ok(self.space(disk)),
         };
         Ok(IoOutcome::Done { len })
+    }
+
+    fn space(&self, disk: &MemoryDisk) -> IoOutcome {
+        IoOutcome::Space {
+            free: self.capacity.saturating_sub(self.used(disk)),
+            total: self.capacity,
+        }
     }
 
     fn require(&self, disk: &MemoryDisk, len: u64) -> Result<(), IoError> {

@@ -59,6 +59,10 @@ pub(crate) enum Purpose {
     CutJob(LogId),
     /// The producers at a cut are written.
     CutSnapshot(LogId),
+    /// A repair takes a step.
+    Repair,
+    /// The bookmark of the scrub is loaded.
+    ScrubBookmark,
     /// Free space of the device.
     Space,
 }

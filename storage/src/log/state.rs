@@ -19,6 +19,7 @@ use crate::format::cut::{CutPoint, ReplicaState};
 use crate::format::segment::reach;
 use crate::ids::{FileKey, LogId, SegmentKey};
 use crate::log::epochs::EpochTable;
+use crate::log::mending::Mending;
 use crate::log::producers::ProducerTable;
 use crate::log::segment::Segment;
 use crate::log::write_buffer::WriteBuffer;
@@ -96,6 +97,8 @@ pub(crate) struct Replica {
     pub(crate) cleaned_upto: Offset,
     /// Every replica has compacted the offsets below this one.
     pub(crate) purge_upto: Offset,
+    /// The repair of another replica waits until this one has compacted the offsets below this one.
+    pub(crate) clean_wanted: Offset,
     /// The high watermark of the leader that it last followed.
     pub(crate) leader_high: Offset,
 }
@@ -167,6 +170,7 @@ pub(crate) struct Log {
     /// Manifest record that must be durable before anything of this log is acknowledged.
     pub(crate) gate: u64,
     pub(crate) holes: Vec<Hole>,
+    pub(crate) mending: Mending,
     pub(crate) listed: Listed,
     /// The newest cut.
     pub(crate) cut: CutPoint,
@@ -215,6 +219,7 @@ impl Log {
             write_gate: 0,
             gate: 0,
             holes: Vec::new(),
+            mending: Mending::default(),
             listed: Listed::default(),
             cut: CutPoint::default(),
             replica: None,

@@ -107,6 +107,43 @@ pub enum ReplicaRead {
     Unavailable,
 }
 
+/// The state of a repair.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RepairStep {
+    /// A helper thread is writing the new segment.
+    Working,
+    /// Another replica must send batches.
+    Wants {
+        /// The first batch must hold this offset.
+        from: Offset,
+        /// That replica must have compacted its log up to this offset.
+        clean_upto: Offset,
+    },
+    /// The new segment has replaced the damaged one.
+    Repaired,
+    /// The repair has ended and changed nothing.
+    Failed(RepairFailure),
+}
+
+/// The reason why a repair has ended early.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RepairFailure {
+    /// A cut, a deletion, a compaction or a stop has touched the range.
+    #[error("the log has changed meanwhile")]
+    Overtaken,
+    /// The new segment does not fit.
+    #[error("the disk has no room for a new segment; free some space")]
+    NoSpace,
+    /// A read or a write has failed.
+    #[error("the new segment cannot be written; check the disk")]
+    Device,
+    /// The chain hashes or the borders of batches do not match.
+    #[error(
+        "the other replica's records do not fit between the intact ones; save both data directories and report a bug"
+    )]
+    Contradicted,
+}
+
 /// The reason why a follower's log did not accept a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {

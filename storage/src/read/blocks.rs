@@ -58,6 +58,8 @@ struct BlockRead {
     file: Option<FileKey>,
     is_wanted: bool,
     is_retry: bool,
+    /// Whether the scrub started it. Its batches are then cached only if a reader waits for them.
+    is_scrub: bool,
 }
 
 /// The block reads of one store.
@@ -104,6 +106,7 @@ impl BlockReads {
                     file: None,
                     is_wanted,
                     is_retry: false,
+                    is_scrub: false,
                 },
             );
         } else if is_wanted {
@@ -112,6 +115,31 @@ impl BlockReads {
             }
             self.wake_at.get_or_insert(sources.now.after(BLOCKED_FOR));
         }
+    }
+
+    /// Starts reading a block for the scrub, unless a reader is doing so.
+    pub(super) fn start_scrub(
+        &mut self,
+        sources: &mut Sources<'_>,
+        at: SegmentAt,
+        block: IndexBlock,
+    ) {
+        debug_assert!(!self.has_scrub(), "the scrub has one read at a time");
+        if !self.by_place.contains_key(&(at, block.position)) {
+            let read = BlockRead {
+                at,
+                block,
+                file: None,
+                is_wanted: false,
+                is_retry: false,
+                is_scrub: true,
+            };
+            self.add_read(sources, read);
+        }
+    }
+
+    pub(super) fn has_scrub(&self) -> bool {
+        self.inflight.values().any(|read| read.is_scrub)
     }
 
     fn add_read(&mut self, sources: &mut Sources<'_>, mut read: BlockRead) {
@@ -217,7 +245,8 @@ impl BlockRead {
     /// Caches the valid batches, records the holes and wakes the reader.
     fn deliver(&self, shared: &mut Shared, now: Instant, verified: VerifiedBlock) {
         let wanted_until = self.is_wanted.then(|| now.after(WANTED_FOR));
-        for block in verified.blocks {
+        let is_cached = self.is_wanted || !self.is_scrub;
+        for block in verified.blocks.into_iter().filter(|_| is_cached) {
             shared.cache.insert(now, self.at.log, block, wanted_until);
         }
         for hole in verified.holes {

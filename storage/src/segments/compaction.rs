@@ -66,6 +66,12 @@ impl Compactor {
         self.wanted.take_if(|wanted| *wanted == id);
     }
 
+    /// Discards the job that may have read a damaged segment of this log, and ends the rest after a failure.
+    pub(crate) fn note_repair(&mut self, id: LogId) {
+        self.discard_job(id);
+        self.resting.remove(&id);
+    }
+
     /// Whether the result of the last job may be installed.
     pub(crate) fn is_wanted(&self, now: Now) -> bool {
         self.wanted.is_some() && !self.is_held(now)
@@ -251,7 +257,8 @@ impl Segment {
 impl Log {
     /// Plans a job if enough of the log is uncompacted, or if its deadline has passed.
     fn plan_compaction(&self, wall_ms: i64, progress: &Progress) -> Option<Job> {
-        let config = self.config.compaction?;
+        // Stale producers may not know every aborted transaction.
+        let config = self.config.compaction.filter(|_| !self.mending.is_stale)?;
         let sources = self.compactable(&config, wall_ms);
         let dirty: u64 = sources.iter().map(|one| one.dirty_bytes()).sum();
         let all: u64 = sources
@@ -262,7 +269,10 @@ impl Log {
         let oldest = sources.iter().find(|one| one.dirty_bytes() > 0)?;
         let is_overdue = is_older(wall_ms, oldest.created_ms, config.max_lag_ms);
         let is_enough = dirty.saturating_mul(WHOLE) >= all.saturating_mul(config.dirty_ppm.into());
-        if !is_enough && !is_overdue {
+        let replica = self.replica.as_ref();
+        let is_awaited =
+            replica.is_some_and(|one| one.clean_wanted > self.compacted_upto().max(self.log_start));
+        if !is_enough && !is_overdue && !is_awaited {
             return None;
         }
         let end = sources.last()?.upto;

@@ -100,6 +100,7 @@ impl DerivedFiles {
         let log = shared.logs.live_mut(id);
         // A cut writes its own snapshot.
         if log.is_cutting()
+            || log.mending.is_unsaved
             || log.log_end == Offset::ZERO
             || log.snapshots.back() == Some(&log.log_end)
         {

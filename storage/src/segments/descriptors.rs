@@ -117,6 +117,7 @@ impl Segments {
         if shared.logs.live_mut(log).add_hole(hole) {
             let Hole { from, upto } = hole;
             shared.manifest.push(Record::Damaged { log, from, upto });
+            shared.meters.holes.add(1);
             if shared.logs.live(log).replica.is_some() {
                 shared.schedule.emit_event(StoreEvent::Holed(log));
             }

@@ -57,6 +57,8 @@ impl Store {
                 let (cuts, mut parts) = self.cuts(now);
                 cuts.handle_saved(&mut parts, id);
             }
+            Purpose::Repair => self.repairs.handle_step_done(&mut self.shared, outcome),
+            Purpose::ScrubBookmark => self.scrubber.handle_loaded(&outcome),
             Purpose::Space => self.complete_space_poll(now, &outcome),
             Purpose::Trim => self.segments.trim_next_recovered(&mut self.shared),
             Purpose::Derived | Purpose::Cleanup => {}
@@ -164,6 +166,7 @@ impl Store {
             | IoOutcome::Bytes(_)
             | IoOutcome::Space { .. }
             | IoOutcome::Cut(_)
+            | IoOutcome::Repair(_)
             | IoOutcome::Compacted(_) => Some(0),
         };
         if len.is_none() {
@@ -213,6 +216,10 @@ impl Store {
     }
 
     fn complete_compaction(&mut self, now: Now, id: LogId, outcome: IoOutcome) {
+        if matches!(outcome, IoOutcome::Failed(IoError::Device(_))) {
+            // A job does not say where the damage is, and would fail at the same place again.
+            self.scrubber.hurry(now.instant);
+        }
         let shared = &mut self.shared;
         if let Some(made) = self
             .compactor

@@ -29,7 +29,10 @@ use crate::log::write_buffer::BufferedBatch;
 use crate::manifest::{Manifest, ManifestFile};
 use crate::read::Reader;
 use crate::recovery::recovered::{Recovered, RecoveredLog, RecoveredManifest};
+use crate::repairs::Repairs;
+use crate::repairs::rebuild::Rebuilds;
 use crate::schedule::Schedule;
+use crate::scrub::Scrubber;
 use crate::segments::Segments;
 use crate::segments::compaction::Compactor;
 use crate::segments::retention::RetentionCursor;
@@ -73,6 +76,9 @@ impl Store {
             retention: RetentionCursor::new(now),
             compactor: Compactor::default(),
             cuts: Cuts::default(),
+            repairs: Repairs::default(),
+            rebuilds: Rebuilds::default(),
+            scrubber: Scrubber::new(config.shard),
             watchdog: Watchdog::new(config.stall),
             arena: Arena::default(),
             stop: StopPhase::Running,
@@ -145,6 +151,7 @@ impl Log {
                 upto: hole.end,
             })
             .collect();
+        self.mending.is_blind = !self.holes.is_empty();
     }
 
     fn adopt_tail(&mut self, tail: Vec<(bytes::Bytes, model::batch::BatchInfo)>) {

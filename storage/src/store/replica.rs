@@ -19,7 +19,7 @@ use crate::ids::LogId;
 use crate::log::producers::ProducerTable;
 use crate::log::state::{Log, Replica};
 use crate::log::{
-    Election, Gap, Health, LogBounds, LogSummary, Origin, Refusal, ReplicaRead, Role,
+    Election, Gap, Health, LogBounds, LogSummary, Origin, Refusal, ReplicaRead, Role, is_filler,
 };
 
 impl Store {
@@ -105,7 +105,7 @@ impl Store {
             floor: log.committed_upto,
             health: Health {
                 is_unverified: state.is_unverified,
-                is_holed: !log.holes.is_empty(),
+                is_holed: log.is_holed(self.shared.manifest.durable_record()),
                 is_lossy: state.is_lossy,
             },
         })
@@ -339,11 +339,6 @@ impl Log {
             && newest.is_none_or(|segment| segment.is_sealed() && segment.upto <= info.base_offset);
         is_empty || is_filler(info)
     }
-}
-
-/// Whether a batch only stands for removed offsets.
-fn is_filler(info: &BatchInfo) -> bool {
-    info.is_empty() && info.producer.is_none()
 }
 
 /// The part of a filler from `from` on.

@@ -42,6 +42,7 @@ impl Store {
         self.stop.become_next(StopPhase::Flushing);
         self.shared.is_stopping = true;
         self.shared.manifest.begin_stop();
+        self.repairs.abandon(&mut self.shared);
         for id in self.log_ids() {
             self.shared
                 .schedule

@@ -5,6 +5,7 @@ mod compaction;
 mod crash;
 mod damage;
 mod draining;
+mod healing;
 mod lookup;
 mod lost_groups;
 mod manifest_marks;

@@ -43,7 +43,7 @@ pub(super) struct Helper {
     filler: Filler,
     /// The channel to the thread for slow work, started on first use.
     housekeeping: Option<Sender<FileRequest>>,
-    /// The same for truncations, which must not wait for a compaction.
+    /// The same for truncations and the short steps of repairs, which must not wait for a compaction.
     cutting: Option<Sender<FileRequest>>,
 }
 
@@ -75,7 +75,7 @@ impl Helper {
             match request.op {
                 FileOp::Create { .. } | FileOp::Extend { .. } => growing.push(request),
                 // It may take minutes.
-                FileOp::Compact(_) | FileOp::Cut(_) => self.hand_over(request),
+                FileOp::Compact(_) | FileOp::Cut(_) | FileOp::Repair(_) => self.hand_over(request),
                 FileOp::Open { .. }
                 | FileOp::Replace { .. }
                 | FileOp::Load { .. }
@@ -111,7 +111,7 @@ impl Helper {
     /// Passes a job to the thread for its kind.
     fn hand_over(&mut self, request: FileRequest) {
         let (thread, start): (_, fn(_) -> _) = match request.op {
-            FileOp::Cut(_) => (&mut self.cutting, start_cutting),
+            FileOp::Cut(_) | FileOp::Repair(_) => (&mut self.cutting, start_cutting),
             _ => (&mut self.housekeeping, start_housekeeping),
         };
         if thread.is_none() {
