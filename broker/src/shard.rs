@@ -9,6 +9,7 @@ mod admin;
 mod ahead;
 mod append;
 mod commit;
+mod compare;
 mod confirm;
 mod control;
 mod departures;
@@ -20,6 +21,7 @@ mod follow;
 mod groups;
 mod guard;
 mod handover;
+mod heal;
 mod lead;
 mod leaders;
 mod links;
@@ -30,6 +32,7 @@ mod moves;
 mod notary;
 mod producer_ids;
 mod proposals;
+mod pulls;
 mod push;
 mod quotas;
 mod reconcile;
@@ -514,7 +517,7 @@ impl Shard {
             StoreEvent::LogStartMoved(log) => self.handle_log_start_moved(now, log),
             StoreEvent::Cut(log) => self.subscribe(log),
             StoreEvent::Holed(log) => {
-                self.report_holes(log);
+                self.handle_holed(log);
             }
             StoreEvent::Alarm(alarm) => self.handle_alarm(alarm),
         }

@@ -62,6 +62,15 @@ impl<G: Guest> Host<G> {
         });
     }
 
+    /// Loads a partition again if unreadable records have closed it.
+    pub fn reopen(&mut self, partition: TopicPartition, log: LogId, end: Offset) {
+        if self.partitions.get(&partition) == Some(&super::Stage::Closed) {
+            self.partitions.remove(&partition);
+            self.take_over(partition, log, end);
+            debug_assert!(self.can_load(), "the load begins at once");
+        }
+    }
+
     /// Whether [`Self::load`] can go on right now.
     pub fn can_load(&self) -> bool {
         // Asked after every input. The test for emptiness is cheaper than setting up the iterator.

@@ -61,6 +61,30 @@ pub struct Marks {
     pub cleaned: Offset,
 }
 
+/// A request for some batches of another replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Pull {
+    /// The partition.
+    pub tp: TopicPartition,
+    /// The first batch must hold this offset.
+    pub from: Offset,
+    /// The other replica must have compacted its log up to this offset.
+    pub clean_upto: Offset,
+    /// For a comparison, the epoch that the other replica must lead.
+    pub leader_epoch: Option<LeaderEpoch>,
+}
+
+/// The answer to a [`Pull`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Pulled {
+    /// Whole batches.
+    Batches(Bytes),
+    /// The offset is in a hole of this replica too.
+    Lacking,
+    /// This replica cannot answer now.
+    Later,
+}
+
 /// One message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
@@ -80,6 +104,10 @@ pub enum Message {
     Ask(u64, Bytes),
     /// The response to the request with this ticket.
     Answer(u64, Bytes),
+    /// A read of the other replica's log, with its ticket.
+    Pull(u64, Pull),
+    /// The answer to the pull with this ticket.
+    Pulled(u64, Pulled),
 }
 
 /// A leader's message on a stream. The last three end the stream.
@@ -117,6 +145,10 @@ mod kind {
     pub(super) const DIVERGING: u8 = 10;
     pub(super) const START_OVER: u8 = 11;
     pub(super) const GAP: u8 = 12;
+    pub(super) const PULL: u8 = 13;
+    pub(super) const BATCHES: u8 = 14;
+    pub(super) const LACKING: u8 = 15;
+    pub(super) const LATER: u8 = 16;
 }
 
 /// The frames that wait for the end of the round.
@@ -156,6 +188,22 @@ impl Outbox {
             Message::Feed(stream, feed) => self.push_feed(stream, feed),
             Message::Ask(ticket, body) => self.carry(kind::ASK, &[ticket], &[body]),
             Message::Answer(ticket, body) => self.carry(kind::ANSWER, &[ticket], &[body]),
+            Message::Pull(ticket, pull) => {
+                let out = self.begin(kind::PULL, 0).u64(ticket);
+                put_log(out, pull.tp);
+                out.u64(pull.from.get()).u64(pull.clean_upto.get());
+                out.flag(pull.leader_epoch.is_some())
+                    .u32(pull.leader_epoch.unwrap_or_default().get());
+            }
+            Message::Pulled(ticket, Pulled::Batches(batches)) => {
+                self.carry(kind::BATCHES, &[ticket], &[batches]);
+            }
+            Message::Pulled(ticket, Pulled::Lacking) => {
+                self.begin(kind::LACKING, 0).u64(ticket);
+            }
+            Message::Pulled(ticket, Pulled::Later) => {
+                self.begin(kind::LATER, 0).u64(ticket);
+            }
         }
     }
 
@@ -300,6 +348,18 @@ impl<'a> Frame<'a> {
             kind::LEAVE => Message::Leave(StreamId(self.reader.u64()?), self.log()?),
             kind::ASK => Message::Ask(self.reader.u64()?, self.payload()?),
             kind::ANSWER => Message::Answer(self.reader.u64()?, self.payload()?),
+            kind::PULL => Message::Pull(
+                self.reader.u64()?,
+                Pull {
+                    tp: self.log()?,
+                    from: self.offset()?,
+                    clean_upto: self.offset()?,
+                    leader_epoch: self.reader.flag()?.then_some(self.epoch()?),
+                },
+            ),
+            kind::BATCHES => Message::Pulled(self.reader.u64()?, Pulled::Batches(self.payload()?)),
+            kind::LACKING => Message::Pulled(self.reader.u64()?, Pulled::Lacking),
+            kind::LATER => Message::Pulled(self.reader.u64()?, Pulled::Later),
             other => Message::Feed(StreamId(self.reader.u64()?), self.feed(other)?),
         })
     }

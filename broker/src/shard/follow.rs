@@ -39,6 +39,13 @@ pub(super) struct Standby {
     is_listed: bool,
 }
 
+impl Standby {
+    /// Its stream, once the leader has accepted it.
+    pub(super) fn accepted_stream(&self) -> Option<(LinkId, StreamId)> {
+        self.follower.leader_marks().and(self.stream)
+    }
+}
+
 impl Shard {
     /// Makes a log follow this core, or none, in the record's epoch. Idempotent.
     pub(super) fn stand_by(

@@ -94,6 +94,7 @@ pub(super) struct Peers {
     pub(super) watched: Vec<LogId>,
     pub(super) last_stream: u64,
     pub(super) reports: Reports,
+    pub(super) healing: super::heal::Healing,
     /// Producers with a recently refused batch for some partition.
     pub(super) refusals: BTreeMap<(ProducerId, ProducerEpoch), Refusal>,
     lost_asks: Vec<u64>,
@@ -259,10 +260,13 @@ impl Shard {
                 }
                 self.handle_peer_ask(now, Asker { link, ticket }, &payload);
             }
+            (false, Message::Pull(ticket, pull)) => self.serve_pull(now, (link, ticket), pull, 0),
+            (true, Message::Pulled(ticket, answer)) => self.handle_pulled((link, ticket), answer),
             (false, Message::Subscribe(asked)) => self.handle_subscribe(now, link, asked)?,
             (false, Message::Ack(stream, marks)) => self.handle_ack(now, link, stream, marks)?,
             (false, Message::Leave(stream, tp)) => self.handle_leave(now, link, stream, tp),
-            (false, Message::Feed(..) | Message::Answer(..))
+            (false, Message::Feed(..) | Message::Answer(..) | Message::Pulled(..))
+            | (true, Message::Pull(..))
             | (
                 true,
                 Message::Ask(..) | Message::Subscribe(_) | Message::Ack(..) | Message::Leave(..),
@@ -415,6 +419,7 @@ impl Shard {
             .refusals
             .retain(|_, refusal| now.instant < refusal.until);
         self.tick_reports();
+        self.tick_healing(now);
     }
 
     /// Sends the frames of this round. The store's writes of the same records follow them.

@@ -142,6 +142,7 @@ impl Shard {
         let image = Arc::clone(&self.image);
         self.store
             .limit_compaction(compaction_rate(&image, &self.config.broker));
+        self.configure_healing(now);
         for topic in image.topics() {
             self.sync_topic(now, topic);
         }

@@ -207,6 +207,7 @@ impl Shard {
             return;
         }
         self.report_holes(log);
+        self.queue_repair(log);
         if let Some(standby) = self.peers.standby.get_mut(&log) {
             standby.cleaned = self.store.cleaned_upto(log);
             self.schedule_ack(log);

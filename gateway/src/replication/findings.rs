@@ -67,7 +67,7 @@ pub(super) fn of(view: &ReplicationView, pulse: &Pulse) -> Vec<Finding> {
     all.flatten().collect()
 }
 
-fn of_partitions(view: &ReplicationView) -> [Option<Finding>; 4] {
+fn of_partitions(view: &ReplicationView) -> [Option<Finding>; 5] {
     let with = |weakness| view.weak.iter().filter(move |one| one.weakness == weakness);
     let is_awaited = |one: &WeakPartition, id: &BrokerId| {
         one.view.elr.contains(id) && one.view.offline.contains(id)
@@ -83,6 +83,9 @@ fn of_partitions(view: &ReplicationView) -> [Option<Finding>; 4] {
     };
     let awaited = replicas(&waiting, is_awaited);
     let missing = replicas(&short, |one, id| !one.view.isr.contains(id));
+    let (all_damaged, damaged): (Vec<_>, Vec<_>) = damaged
+        .into_iter()
+        .partition(|one| one.view.replicas.iter().all(|id| one.holed.contains(id)));
     let holed = replicas(&damaged, |one, id| one.holed.contains(id));
     [
         finding(
@@ -101,9 +104,14 @@ fn of_partitions(view: &ReplicationView) -> [Option<Finding>; 4] {
             format!("bring back {missing}, or lower min.insync.replicas"),
         ),
         finding(
+            &all_damaged,
+            "have unreadable records on every replica",
+            "if this lasts, no replica has some records; the brokers' logs name the offsets and what to do".to_owned(),
+        ),
+        finding(
             &damaged,
             "have a replica with unreadable records",
-            format!("check the disk of {holed}; replace it only while another replica is intact"),
+            format!("wait for the repair from another replica, and check the disk of {holed}"),
         ),
     ]
 }

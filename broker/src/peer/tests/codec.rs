@@ -1,5 +1,6 @@
 //! Frames and messages.
 
+use crate::peer::message::{Pull, Pulled};
 use bytes::Bytes;
 use model::ids::MetaIndex;
 use model::offset::{LeaderEpoch, Offset};
@@ -45,6 +46,18 @@ fn samples() -> Vec<Message> {
         Message::Ack(STREAM, marks),
         Message::Leave(STREAM, TP),
         Message::Ask(1, body.clone()),
+        Message::Pull(
+            2,
+            Pull {
+                tp: TP,
+                from: stored,
+                clean_upto: cleaned,
+                leader_epoch: Some(epoch),
+            },
+        ),
+        Message::Pulled(2, Pulled::Batches(body.clone())),
+        Message::Pulled(3, Pulled::Lacking),
+        Message::Pulled(4, Pulled::Later),
         Message::Answer(1, body),
     ];
     messages.extend(feeds.map(|feed| Message::Feed(STREAM, feed)));
