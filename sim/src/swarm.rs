@@ -7,6 +7,7 @@
 
 mod autopsy;
 mod classic;
+mod decay;
 mod fleet;
 mod library;
 mod liveness;

@@ -65,7 +65,7 @@ pub(super) struct Machine {
     disk_id: [u8; 16],
     /// The logs as the present process found them.
     backup: Option<MemoryDisk>,
-    /// Whether its files may have holes. Nothing repairs them, so no other disk is damaged until this one is wiped.
+    /// Whether its files may have damage that no scrub finds, such as in a journal. No other disk is damaged until this one is wiped.
     pub(super) has_rot: bool,
     /// Whether its Raft files were damaged. That may stop any later start, so it too lasts until a wipe.
     has_raft_rot: bool,

@@ -3,7 +3,7 @@
 //! Owns: the bounds, the two degraded modes in which producers must go on, and the final reading.
 //! Never: demands progress of a partition that lacks the replicas for it.
 //! Invariants: a missed bound is a finding that names what was missing.
-//! Source: docs/design/testing.md#checked-properties (L1 to L5, S20, S21).
+//! Source: docs/design/testing.md#checked-properties (L1 to L5, L8, S20, S21).
 
 use std::collections::BTreeMap;
 
@@ -41,8 +41,10 @@ impl Run {
         match self.fleet.net.prng.below(16) {
             0 | 1 => self.lose_minority()?,
             2 => self.lose_quorum()?,
+            3..=7 => self.decay()?,
             _ => {}
         }
+        self.await_repairs()?;
         self.pace = Pace::Drain;
         self.await_clients("L2 a client does not finish", |_| true)?;
         let has_team = self
@@ -333,7 +335,7 @@ impl Run {
     }
 
     /// Waits until `missing` names nothing.
-    fn expect(
+    pub(super) fn expect(
         &mut self,
         property: &str,
         bound_ms: u64,

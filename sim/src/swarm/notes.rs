@@ -59,6 +59,10 @@ listed! {
         LossReport,
         /// A partition record named a holed replica.
         Holed,
+        /// Three replicas of a partition rotted in different ranges.
+        Helical,
+        /// A replica filled a hole from another one.
+        Repaired,
         /// The controller fenced a running process.
         Fenced,
 /// A fenced process woke, and its clock showed no pause.

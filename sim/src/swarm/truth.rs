@@ -161,7 +161,8 @@ impl Truth {
             PartitionChange::Lossy(accused) => {
                 notes.reach_with((Rare::LossReport, node, node_of(*accused)))
             }
-            PartitionChange::Isr(_) | PartitionChange::Holed | PartitionChange::Repaired => {}
+            PartitionChange::Repaired => notes.reach(Rare::Repaired, node),
+            PartitionChange::Isr(_) | PartitionChange::Holed => {}
         }
     }
 

@@ -42,6 +42,28 @@ pub(super) struct Core {
 }
 
 impl Fleet {
+    /// The completed scrubs of every running core.
+    pub(in crate::swarm) fn scrubs(&self) -> Vec<u64> {
+        let processes = self.machines.iter().flat_map(|machine| &machine.process);
+        let cores = processes.flat_map(|process| &process.cores);
+        cores
+            .map(|core| core.shard.store().meters().scrubs.get())
+            .collect()
+    }
+
+    /// Whether a node's store knows a hole in a partition, whatever the metadata says.
+    pub(in crate::swarm) fn is_holed(&self, node: usize, tp: TopicPartition) -> bool {
+        let mut cores = self.machines[node]
+            .process
+            .iter()
+            .flat_map(|process| &process.cores);
+        cores.any(|core| {
+            let store = core.shard.store();
+            let summary = store.log_of(tp).and_then(|log| store.summary(log));
+            summary.is_some_and(|summary| summary.health.is_holed)
+        })
+    }
+
     pub(super) fn start_cores(
         &mut self,
         process: &mut Process,
@@ -312,7 +334,11 @@ impl Fleet {
                 self.net.send(Socket(link.0), Packet::Close(Ending::Other))
             }
             Output::Peer(PeerOutput::Notice(severity, line)) => {
-                self.notes.trace(format_args!("{at} {severity:?}: {line}"))
+                self.notes.trace(format_args!("{at} {severity:?}: {line}"));
+                if line.contains("hold different records") || line.contains("do not fit") {
+                    self.notes
+                        .fail("S28 a replica contradicts another one", line);
+                }
             }
         }
     }

@@ -353,6 +353,8 @@ fn broker_config(node: usize) -> BrokerConfig {
     let values = [
         ("log.roll.ms", "1500"),
         ("log.cleaner.min.cleanable.ratio", "0.01"),
+        ("rapidmq.scrub.interval.ms", "2000"),
+        ("rapidmq.compare.interval.ms", "2000"),
         ("transaction.state.log.num.partitions", "1"),
         // Wall clocks jump by years.
         ("log.retention.ms", "-1"),
