@@ -42,6 +42,30 @@ groups:
         annotations:
           summary: "One write in a hundred takes longer than 100 ms, and so does every acknowledgement that waits for it."
           fix: "Run rapidmq doctor on the data directory; a local SSD with power-loss protection writes in less than 1 ms."
+      - alert: RapidmqDiskLosesData
+        expr: "increase(rapidmq_holes_found_total[1h]) > 0"
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Some stored records cannot be read."
+          fix: "Check the disk. A cluster repairs the records by itself; the log names them."
+      - alert: RapidmqHoleStays
+        expr: "rapidmq_unrepaired_replicas > 0"
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A replica cannot repair its unreadable records."
+          fix: "Read the log: it names the offsets, the reason and the remedy."
+      - alert: RapidmqReplicasDiffer
+        expr: "increase(rapidmq_replica_mismatches_total[1d]) > 0"
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A follower and its leader hold different records at one offset."
+          fix: "Save both data directories and report a bug. The log names the partition."
       - alert: RapidmqLagGrows
         expr: "deriv(rapidmq_group_lag_records[15m]) > 0 and rapidmq_group_lag_records > 10000"
         for: 15m
