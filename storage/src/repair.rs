@@ -350,6 +350,7 @@ impl RepairJob {
     }
 
     fn finish<W: Workshop>(&mut self, disk: &mut W) -> Result<SealedSegment, IoError> {
+        assert!(self.next == self.span.upto, "the seal covers no gap");
         if self.removes_snapshots {
             let dir = partition_dir(self.span.tp);
             for entry in disk.list(&dir)? {

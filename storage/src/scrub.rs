@@ -248,6 +248,7 @@ impl Scrubber {
     }
 
     fn pause_after(&self, bytes: u64, pace: ScrubPace) -> Duration {
+        debug_assert!(bytes > 0, "only a read is followed by a pause");
         let share = |time: Duration, whole: u64| {
             let nanos = time.as_nanos().saturating_mul(bytes.into()) / u128::from(whole.max(1));
             Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))

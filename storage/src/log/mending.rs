@@ -42,6 +42,7 @@ impl Mending {
 
     /// Notes that the producers reflect every batch again.
     pub(crate) fn settle(&mut self) {
+        debug_assert!(self.is_stale, "only stale producers are rebuilt");
         *self = Self {
             record: self.record,
             ..Self::default()

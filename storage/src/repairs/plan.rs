@@ -124,6 +124,7 @@ impl Log {
         batches: &[u8],
         wanted: Range<Offset>,
     ) -> Result<usize, Refusal> {
+        debug_assert!(!wanted.is_empty(), "a repair wants an offset of its range");
         let (mut next, mut len) = (wanted.start, 0);
         for batch in Batches::new(batches) {
             let (info, _) = batch.map_err(|_| Refusal::Malformed)?;
