@@ -346,6 +346,9 @@ impl Rig {
                 },
                 Output::Applied(index) => self.applied.push(index),
                 Output::Alarm(_) => {}
+                // The scrub reports damage as a notice.
+                Output::Peer(broker::peer::PeerOutput::Notice(_, line))
+                    if line.contains("scrub") => {}
                 Output::Peer(output) => panic!("a single broker has no peers: {output:?}"),
                 Output::Stopped => self.stops += 1,
             }
