@@ -159,17 +159,14 @@ impl Reader {
         purpose: Purpose,
         outcome: IoOutcome,
     ) {
-        // A failed read is handled like corrupt bytes, so the kind of error does not matter.
+        // The kind of error does not matter.
         let bytes = if let IoOutcome::Bytes(bytes) = outcome {
             Some(bytes)
         } else {
             None
         };
         match purpose {
-            Purpose::Read(number) => {
-                self.reads
-                    .handle_read(sources, number, &bytes.unwrap_or_default())
-            }
+            Purpose::Read(number) => self.reads.handle_read(sources, number, bytes),
             Purpose::IndexLoad(at) => {
                 self.indexes
                     .handle_loaded(sources, at, &bytes.unwrap_or_default())

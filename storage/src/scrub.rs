@@ -36,6 +36,10 @@ const REST_MIN: Duration = Duration::from_millis(100);
 /// The shortest time between two writes of the bookmark.
 const SAVE_AFTER_MIN: Duration = Duration::from_secs(10);
 
+/// The bounds of the pause after a failed read. An outage of the device costs one block per pause.
+const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
+
 /// Logs and holes that one step may pass without a read.
 const SKIPS_MAX: usize = 256;
 
@@ -144,6 +148,10 @@ impl Scrubber {
         if self.place.is_none() || reader.is_scrubbing() {
             self.load(sources.shared);
             return WAIT;
+        }
+        let retry_after = (pace.interval / PAUSES_MIN).clamp(RETRY_AFTER_MIN, RETRY_AFTER_MAX);
+        if let Some(left) = reader.retry_scrub(sources, retry_after) {
+            return left.max(WAIT);
         }
         let save_after = (pace.interval / PAUSES_MIN).max(SAVE_AFTER_MIN);
         if self

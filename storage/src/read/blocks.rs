@@ -72,6 +72,8 @@ pub(super) struct BlockReads {
     /// The logs whose readers found no free slot.
     blocked: Vec<LogId>,
     wake_at: Option<Instant>,
+    /// The read of the scrub that has failed once, and the time of that.
+    failed_scrub: Option<(BlockRead, Instant)>,
 }
 
 impl BlockReads {
@@ -138,6 +140,23 @@ impl BlockReads {
         }
     }
 
+    /// When the read of the scrub failed, if it has not been repeated yet.
+    pub(super) fn scrub_failed_at(&self) -> Option<Instant> {
+        self.failed_scrub.map(|(_, at)| at)
+    }
+
+    /// Repeats the failed read of the scrub, unless its segment is gone or a reader has taken over.
+    pub(super) fn retry_scrub(&mut self, sources: &mut Sources<'_>) {
+        let has_slot = self.inflight.len() < PREFETCH_READS_MAX;
+        if let Some((read, _)) = self.failed_scrub.take_if(|_| has_slot)
+            && sources.shared.logs.segment(read.at).is_some()
+            && !sources.shared.logs.live(read.at.log).is_cutting()
+            && !self.by_place.contains_key(&(read.at, read.block.position))
+        {
+            self.add_read(sources, read.again());
+        }
+    }
+
     pub(super) fn has_scrub(&self) -> bool {
         self.inflight.values().any(|read| read.is_scrub)
     }
@@ -172,8 +191,15 @@ impl BlockReads {
             .retain(|_, number| self.inflight.contains_key(number));
     }
 
-    /// Handles a completed read. `bytes` is empty if it failed.
-    pub(super) fn handle_read(&mut self, sources: &mut Sources<'_>, number: u64, bytes: &Bytes) {
+    /// Handles a completed read. `bytes` is `None` if it failed.
+    pub(super) fn handle_read(
+        &mut self,
+        sources: &mut Sources<'_>,
+        number: u64,
+        bytes: Option<Bytes>,
+    ) {
+        let has_failed = bytes.is_none();
+        let bytes = bytes.unwrap_or_default();
         let Some(read) = self.inflight.remove(&number) else {
             invariant!("a submitted read is kept until it completes")
         };
@@ -186,19 +212,15 @@ impl BlockReads {
         // The segment may have been removed during the read.
         if let Some(segment) = sources.shared.logs.segment(read.at) {
             let log_end = sources.shared.logs.live(read.at.log).log_end;
-            let verified = verify_block(bytes, &segment.uid, &read.block, log_end);
+            let verified = verify_block(&bytes, &segment.uid, &read.block, log_end);
             if verified.holes.is_empty() || read.is_retry {
                 read.deliver(sources.shared, sources.now, verified);
+            } else if has_failed && read.is_scrub && !read.is_wanted {
+                // The device may be away for a moment, and nobody waits for this block.
+                self.failed_scrub = Some((read, sources.now));
             } else {
                 // A second read tells a transient fault from damage on the medium.
-                self.add_read(
-                    sources,
-                    BlockRead {
-                        file: None,
-                        is_retry: true,
-                        ..read
-                    },
-                );
+                self.add_read(sources, read.again());
             }
         }
         self.wake_blocked(sources.shared);
@@ -226,6 +248,14 @@ impl BlockReads {
 }
 
 impl BlockRead {
+    fn again(self) -> Self {
+        Self {
+            file: None,
+            is_retry: true,
+            ..self
+        }
+    }
+
     fn submit(&mut self, sources: &mut Sources<'_>, number: u64) {
         assert!(self.file.is_none(), "a read is submitted once");
         let Some(file) = sources.shared.logs.live_segment(self.at).file else {

@@ -5,6 +5,8 @@
 //! Invariants: it finds holes by the same rules as every other read.
 //! Source: docs/design/healing.md#scrub.
 
+use std::time::Duration;
+
 use model::offset::Offset;
 
 use super::blocks::PREFETCH_READS_MAX;
@@ -71,6 +73,21 @@ impl Reader {
             upto: block.upto,
             bytes: block.end - block.position,
         }
+    }
+
+    /// Repeats a failed read of the scrub once `pause` has passed. Returns the rest of the pause, or `None` if the scrub
+    /// may move on.
+    pub(crate) fn retry_scrub(
+        &mut self,
+        sources: &mut Sources<'_>,
+        pause: Duration,
+    ) -> Option<Duration> {
+        let failed_at = self.reads.scrub_failed_at()?;
+        let left = pause.saturating_sub(sources.now.since(failed_at));
+        if left.is_zero() {
+            self.reads.retry_scrub(sources);
+        }
+        Some(left)
     }
 
     /// Whether the read of the scrub is in flight.

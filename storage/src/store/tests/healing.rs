@@ -10,9 +10,10 @@ use model::offset::{LeaderEpoch, Offset};
 use model::prng::Prng;
 
 use super::world::{EPOCH_MS, World, partition, small_config};
-use crate::disk::Disk;
+use crate::disk::{Disk, IoError};
 use crate::format::segment::FIRST_GROUP_POSITION;
 use crate::ids::LogId;
+use crate::io::{Io, IoOutcome};
 use crate::log::{
     Compaction, LogConfig, ReadOutcome, Refusal, RepairFailure, RepairStep, ReplicaRead, Role,
 };
@@ -111,6 +112,27 @@ impl Replica {
             meters.scrubs.get() >= wanted
         }));
         self.world.store.pace_scrub(self.world.now, None);
+    }
+
+    /// Lets time pass while every read fails. Returns the number of reads.
+    fn fail_reads(&mut self, seconds: u64) -> usize {
+        let (world, mut reads) = (&mut self.world, 0);
+        for _ in 0..seconds * 10 {
+            world.advance_ms(100);
+            world.round();
+            while let Some(io) = world.pending.front() {
+                if let Io::Read { id, .. } = *io {
+                    world.pending.pop_front();
+                    let failed = IoOutcome::Failed(IoError::Device(5));
+                    world.store.handle_io(world.now, id, failed).unwrap();
+                    reads += 1;
+                } else {
+                    world.complete(0);
+                }
+                world.round();
+            }
+        }
+        reads
     }
 
     fn holes(&self) -> Vec<(u64, u64)> {
@@ -252,6 +274,19 @@ fn scrub_keeps_its_pace_and_its_place_over_restarts_and_hurries_after_a_hole() {
     );
     replica.world.pass_ms(60_000);
     assert_eq!(replica.world.store.meters().scrubs.get(), 2);
+}
+
+#[test]
+fn scrub_waits_out_a_short_outage_and_loses_one_block_to_a_longer_one() {
+    for (seconds, reads, holes) in [(60, 1, vec![]), (110, 2, vec![(0, 2)])] {
+        let mut replica = Replica::filled();
+        // The first read comes after 40 s, and the second one 40 s later.
+        replica.pace(40_000_000);
+        assert!(replica.fail_reads(seconds) >= reads);
+        replica.world.pass_ms(60_000);
+        replica.scrub();
+        assert_eq!(replica.holes(), holes);
+    }
 }
 
 #[test]
