@@ -180,12 +180,7 @@ impl Repairs {
         let is_stale = log.needs_rebuild(self.contents);
         match phase {
             Phase::Paused(mut job) => {
-                let range = job.span.base.max(log.log_start)..job.span.upto;
-                let mut holes = log.holes.iter();
-                let is_last = holes.all(|hole| {
-                    range.contains(&hole.from.max(log.log_start)) && hole.upto <= range.end
-                });
-                if job.stage == Stage::Filled && is_stale && is_last {
+                if job.stage == Stage::Filled && is_stale {
                     // After a crash, no hole would tell that these snapshots lack its batches.
                     (job.removes_snapshots, log.mending.is_unsaved) = (true, true);
                     log.snapshot = None;

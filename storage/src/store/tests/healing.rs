@@ -556,3 +556,28 @@ fn transaction_in_a_copied_gap_is_aborted_before_a_consumer_sees_it() {
         }
     }
 }
+
+#[test]
+fn repaired_transaction_stays_aborted_over_a_restart_with_another_hole() {
+    let (mut replica, mut source) = (with_aborted_transaction(), with_aborted_transaction());
+    replica.rot(0, 3);
+    replica.rot(2, 1);
+    let (mut replica, _) = replica.reread();
+    let (id, store) = (replica.id, &mut replica.world.store);
+    // This snapshot lacks the transaction.
+    store
+        .segments
+        .derived()
+        .take_snapshot(&mut store.shared, id);
+    replica.begin();
+    assert_eq!(replica.finish(&mut source), RepairStep::Repaired);
+    replica.world.pass_ms(1_000);
+    let (replica, _) = replica.restart(1);
+    assert_eq!(replica.holes().len(), 1);
+    let aborted = replica
+        .world
+        .store
+        .aborted_in(id, Offset::ZERO, Offset::MAX);
+    let firsts: Vec<_> = aborted.iter().map(|one| one.first.get()).collect();
+    assert_eq!(firsts, [3]);
+}
