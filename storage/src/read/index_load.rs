@@ -11,6 +11,7 @@ use bytes::Bytes;
 use model::invariant;
 use model::limits::BLOCK_BYTES;
 use model::offset::Offset;
+use model::time::Instant;
 
 use super::Sources;
 use crate::format::index_file::{FILE_BYTES_MAX, IndexFile};
@@ -35,6 +36,11 @@ const _: () = assert!(
 /// Scans that read at once, over all logs.
 const READING_MAX: usize = 16;
 
+/// The unreadable steps at which a scan of the scrub is dropped. The scrub pauses after the first. Its second scan may skip
+/// one step. More look like an outage, so the scrub leaves the segment to its next pass.
+const FAILURES_TO_PAUSE: u32 = 1;
+const FAILURES_TO_SKIP: u32 = 3;
+
 /// An index being rebuilt.
 #[derive(Debug)]
 struct Scan {
@@ -43,6 +49,18 @@ struct Scan {
     step: u64,
     is_reading: bool,
     is_waiting: bool,
+    /// Whether the read of this step has failed once.
+    is_retry: bool,
+    /// Whether a step was unreadable.
+    has_gap: bool,
+}
+
+/// The scrub's attempts to get the index of one segment.
+#[derive(Debug)]
+struct Attempts {
+    at: SegmentAt,
+    /// The unreadable steps so far.
+    failures: u32,
 }
 
 /// The index scans of one store.
@@ -53,6 +71,9 @@ pub(super) struct IndexLoads {
     reading: usize,
     /// The scans that wait for a free slot.
     waiting: VecDeque<SegmentAt>,
+    attempts: Option<Attempts>,
+    /// When a scan of the scrub was dropped, until the pause after that has ended.
+    pub(super) scrub_failed_at: Option<Instant>,
 }
 
 impl IndexLoads {
@@ -78,6 +99,18 @@ impl IndexLoads {
         }
     }
 
+    /// Requests an index for the scrub. Returns `false` if the scrub must skip the segment.
+    pub(super) fn try_load_for_scrub(&mut self, shared: &mut Shared, at: SegmentAt) -> bool {
+        let before = self.attempts.take().filter(|one| one.at == at);
+        let failures = before.map_or(0, |one| one.failures);
+        if failures >= FAILURES_TO_SKIP {
+            return false;
+        }
+        self.attempts = Some(Attempts { at, failures });
+        Self::load_index(shared, at);
+        true
+    }
+
     /// Installs a loaded index file, or starts a scan if the file is missing or invalid.
     pub(super) fn handle_loaded(&mut self, sources: &mut Sources<'_>, at: SegmentAt, bytes: &[u8]) {
         let Some(segment) = sources.shared.logs.segment(at) else {
@@ -97,6 +130,8 @@ impl IndexLoads {
             step: STEP_BYTES_MAX,
             is_reading: false,
             is_waiting: false,
+            is_retry: false,
+            has_gap: false,
         };
         self.scans.insert(at, scan);
         self.continue_scan(sources, at);
@@ -156,12 +191,19 @@ impl IndexLoads {
             (self.scans.get_mut(&at), sources.shared.logs.segment(at))
         {
             scan.is_reading = false;
+            scan.is_retry = bytes.is_none() && !scan.is_retry;
             match bytes {
                 // The file is truncated.
                 Some(bytes) if bytes.is_empty() => scan.position = segment.end,
                 Some(bytes) => scan.index_groups(segment, &bytes),
+                // The same step is read again.
+                None if scan.is_retry => {}
                 // An unreadable part gets no entries. The read that needs it records the hole.
-                None => scan.position += scan.step,
+                None => {
+                    scan.position += scan.step;
+                    scan.has_gap = true;
+                    self.count_failure(sources, at);
+                }
             }
         }
         self.continue_scan(sources, at);
@@ -179,14 +221,35 @@ impl IndexLoads {
         self.scans.remove(&at);
     }
 
+    /// Drops a scan of the scrub if the device may be away, because the offsets that an index lacks become holes.
+    fn count_failure(&mut self, sources: &mut Sources<'_>, at: SegmentAt) {
+        let Some(attempts) = self.attempts.as_mut().filter(|one| one.at == at) else {
+            // A reader has started this scan, and needs an answer.
+            return;
+        };
+        attempts.failures += 1;
+        if matches!(attempts.failures, FAILURES_TO_PAUSE | FAILURES_TO_SKIP) {
+            self.scrub_failed_at = Some(sources.now);
+            self.drop_scan(at);
+            let shared = &mut *sources.shared;
+            shared.logs.live_segment(at).is_index_loading = false;
+            // Readers that have joined the scan start their own.
+            shared.schedule.emit_readable(&mut shared.logs, at.log);
+        }
+    }
+
     fn finish_scan(&mut self, sources: &mut Sources<'_>, at: SegmentAt) {
         let Some(scan) = self.scans.remove(&at) else {
             invariant!("a scan finishes once")
         };
         assert!(!scan.is_reading, "a finished scan has no read in flight");
+        self.attempts.take_if(|one| one.at == at);
         install_index(sources.shared, at, scan.index);
         let derived = sources.segments.derived();
-        derived.write_index(sources.shared, at);
+        // A later scan may be able to read the gap.
+        if !scan.has_gap {
+            derived.write_index(sources.shared, at);
+        }
         derived.account_index(&mut sources.shared.logs, at);
     }
 }

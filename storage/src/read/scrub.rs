@@ -10,7 +10,6 @@ use std::time::Duration;
 use model::offset::Offset;
 
 use super::blocks::PREFETCH_READS_MAX;
-use super::index_load::IndexLoads;
 use super::{Reader, Sources};
 use crate::ids::{LogId, SegmentAt};
 use crate::segments::Segments;
@@ -55,8 +54,11 @@ impl Reader {
         };
         let Some(index) = &segment.index else {
             // The indexes of sealed segments are loaded on demand.
-            IndexLoads::load_index(sources.shared, at);
-            return Scrubbed::Waiting;
+            let upto = segment.upto;
+            return match self.indexes.try_load_for_scrub(sources.shared, at) {
+                true => Scrubbed::Waiting,
+                false => skip(upto),
+            };
         };
         let Some(block) = index.block_of(offset) else {
             // An index rebuilt from a corrupt segment may not cover all its offsets.
@@ -82,9 +84,13 @@ impl Reader {
         sources: &mut Sources<'_>,
         pause: Duration,
     ) -> Option<Duration> {
-        let failed_at = self.reads.scrub_failed_at()?;
+        let failed_at = self
+            .reads
+            .scrub_failed_at()
+            .max(self.indexes.scrub_failed_at)?;
         let left = pause.saturating_sub(sources.now.since(failed_at));
         if left.is_zero() {
+            self.indexes.scrub_failed_at = None;
             self.reads.retry_scrub(sources);
         }
         Some(left)

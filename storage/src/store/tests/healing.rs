@@ -290,6 +290,19 @@ fn scrub_waits_out_a_short_outage_and_loses_one_block_to_a_longer_one() {
 }
 
 #[test]
+fn short_outage_during_an_index_scan_of_the_scrub_leaves_no_hole() {
+    let mut replica = Replica::filled();
+    let (id, world) = (replica.id, &mut replica.world);
+    world.disk.files.retain(|path, _| !path.ends_with(".idx"));
+    world.store.shared.logs.live_mut(id).segments[0].index = None;
+    replica.pace(40_000_000);
+    assert_eq!(replica.fail_reads(60), 2);
+    replica.scrub();
+    assert_eq!(replica.holes(), []);
+    assert_eq!(replica.all().len(), 24);
+}
+
+#[test]
 fn every_kind_of_damage_is_repaired_whether_a_scrub_or_a_start_finds_it() {
     let mut source = Replica::filled();
     let damages: [fn(&mut Replica); 5] = [
