@@ -11,6 +11,7 @@ mod append;
 mod behind;
 mod calls;
 mod commit;
+mod compare;
 mod confirm;
 mod control;
 mod departures;
@@ -22,6 +23,7 @@ mod follow;
 mod groups;
 mod guard;
 mod handover;
+mod heal;
 mod inherited;
 mod lead;
 mod leaders;
@@ -35,6 +37,7 @@ mod near;
 mod notary;
 mod producer_ids;
 mod proposals;
+mod pulls;
 mod push;
 mod quotas;
 mod reconcile;
@@ -524,7 +527,7 @@ impl Shard {
             StoreEvent::LogStartMoved(log) => self.handle_log_start_moved(now, log),
             StoreEvent::Cut(log) => self.subscribe(log),
             StoreEvent::Holed(log) => {
-                self.report_holes(log);
+                self.handle_holed(log);
             }
             StoreEvent::Alarm(alarm) => self.handle_alarm(alarm),
         }

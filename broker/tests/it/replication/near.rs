@@ -9,6 +9,7 @@ use api::error::{PartitionError, ReadError};
 use api::partition::{Acks, Fetch, Rack};
 use api::{PartitionCommand, PartitionReply, Ticket};
 use broker::metadata::{ElectionKind, PartitionChange, PartitionRequest, ReplicaCommand, Standing};
+use broker::ports::Notice;
 use broker::{CoreMessage, Input};
 use model::offset::LeaderEpoch;
 use model::time::Instant;
@@ -217,7 +218,7 @@ fn follower_that_is_cut_off_sends_its_consumers_back() {
 #[test]
 fn follower_that_does_not_hear_the_controller_sends_its_consumers_back() {
     let mut trio = with_records();
-    assert_eq!(trio.get(1, near(0)), Some(Ok(vec![(0, 1), (1, 1)])));
+    assert_eq!(trio.get(1, near(0)), Some(Ok(vec![(0, 1)])));
     trio.notify(1, Notice::Lease(Instant::ZERO));
     assert_eq!(trio.get(1, near(0)), to(0));
 }

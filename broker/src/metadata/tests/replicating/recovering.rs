@@ -110,7 +110,7 @@ fn only_a_committed_deletion_keeps_its_tombstone() {
     let mut image = members(&[1]).image;
     let committed = image.index();
     let later = model::ids::MetaIndex::new(committed.get() + 1);
-    let [old, new] = [8, 9].map(crate::metadata::tests::id);
+    let [old, new] = [8, 9].map(id);
     image.put_tombstone(old, committed);
     image.put_tombstone(new, later);
     image.forget_deletions_after(committed);
