@@ -811,7 +811,8 @@ fn follower_stops_before_its_disk_is_full_and_resumes_with_space() {
 
 #[test]
 fn hole_is_copied_only_if_no_member_is_intact() {
-    for (replicas, holed) in [(&[0, 1][..], &[0][..]), (&[0], &[0, 2])] {
+    // An intact member takes the lead, and repairs the other one.
+    for (replicas, leader, holed) in [(&[0, 1][..], 1, &[][..]), (&[0], 0, &[0, 2])] {
         let mut trio = Trio::with(&[replicas], &[]);
         trio.fill_beyond_the_cache();
         trio.nodes[0].disk.is_unreadable = true;
@@ -821,6 +822,7 @@ fn hole_is_copied_only_if_no_member_is_intact() {
             trio.record().holed,
             holed.iter().copied().map(id).collect::<Vec<_>>()
         );
+        assert_eq!(trio.record().leader, Some(id(leader)));
         assert!(trio.isr().contains(&2), "{:?}", trio.lines);
     }
 }

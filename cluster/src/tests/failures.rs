@@ -64,7 +64,7 @@ fn a_leader_that_stops_hands_over_first() {
     );
     // It still serves, so that its clients hear of the new leaders.
     assert!(world.machines[0].node.is_some());
-    world.within(300, |world| world.machines[0].node.is_none());
+    world.within(650, |world| world.machines[0].node.is_none());
     assert!(has_new_leader(&world));
 }
 

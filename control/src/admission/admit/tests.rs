@@ -114,7 +114,7 @@ fn automatic_request_stays_automatic_on_the_wire() {
             address: "a:9393".to_owned(),
             nonce: [0; 16],
             protection: Protection::default(),
-            levels: api::levels::Release::default().levels,
+            levels: api::levels::Release::THIS.levels,
         };
         let read = JoinRequest::decode(&request.encode()).unwrap();
         assert_eq!(

@@ -576,6 +576,7 @@ fn repaired_transaction_stays_aborted_over_a_restart_with_another_hole() {
     replica.rot(0, 3);
     replica.rot(2, 1);
     let (mut replica, _) = replica.reread();
+    replica.world.pass_ms(1);
     let (id, store) = (replica.id, &mut replica.world.store);
     // This snapshot lacks the transaction.
     store
