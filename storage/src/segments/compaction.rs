@@ -312,7 +312,12 @@ impl Log {
         for segment in &self.segments {
             let is_complete = segment.is_sealed() && segment.is_end_known && segment.upto <= limit;
             let is_adjacent = next.is_none_or(|next| next == segment.base);
-            let touches = |hole: &Hole| hole.from < segment.upto && segment.base < hole.upto;
+            // A repair needs a source that has compacted as far. It would never find one if this log went on behind a lost file.
+            let floor = match self.replica {
+                Some(_) => self.log_start.min(segment.base),
+                None => segment.base,
+            };
+            let touches = |hole: &Hole| hole.from < segment.upto && floor < hole.upto;
             let is_old = is_older(wall_ms, segment.newest_ms(), config.min_lag_ms);
             let is_whole = !self.holes.iter().any(touches);
             if !is_complete || !is_adjacent || !is_old || !is_whole {

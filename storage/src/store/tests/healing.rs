@@ -489,6 +489,22 @@ fn repair_brings_back_no_record_that_compaction_has_removed() {
     assert_eq!(replica.all(), compacted);
 }
 
+#[test]
+fn replica_does_not_compact_behind_a_lost_segment() {
+    let mut replica = Replica::filled();
+    let first = replica.segments().remove(0);
+    replica.world.disk.files.remove(&first);
+    let (mut replica, _) = replica.restart(1);
+    let (id, store) = (replica.id, &mut replica.world.store);
+    store.commit(id, Offset::new(BATCHES));
+    store.configure(id, compaction(0));
+    replica.world.pass_ms(3_000);
+    assert_eq!(replica.world.store.compacted_upto(id), Offset::ZERO);
+    replica.heal(&mut Replica::filled());
+    replica.world.pass_ms(3_000);
+    assert!(replica.world.store.compacted_upto(id) > Offset::ZERO);
+}
+
 fn with_aborted_transaction() -> Replica {
     let epoch = ProducerEpoch::new(0);
     Replica::with(|offset| match offset {
