@@ -48,7 +48,8 @@ impl Fleet {
                 self.machines[node].installed = Installed::PreviousAgain;
                 self.end(node, Exit::Killed, down_ms);
             }
-            (Fault::RaiseLevel, _) => {
+            // Outside a cluster, only the data core checks the release, and this request bypasses it.
+            (Fault::RaiseLevel, _) if self.truth.image.is_clustered() => {
                 if let Some(at) = self.any_serving() {
                     let (id, command) = (RAISE_ID, MetadataCommand::RaiseLevel(REHEARSAL_LEVEL));
                     self.deliver(at, Mail::Node(Input::Request { id, command }));

@@ -220,7 +220,8 @@ impl Partition {
         view: &ReplicaView,
         notes: &mut Notes,
     ) {
-        if view.role == Role::Leader {
+        // A sole replica applies its retention also while it is fenced.
+        if view.role == Role::Leader || self.record.replicas == [broker_of(at.node)] {
             let start = core.store().requested_start(view.log);
             self.start_decided = self.start_decided.max(start.map_or(0, Offset::get));
         }
