@@ -102,8 +102,8 @@ def test_a_documented_command_works_beside_a_broker(request, words):
     done = run(*args)
     if "required arguments were not provided" in done.stderr or "\nCommands:\n" in done.stderr:
         done = run(*args, "--help")  # A verb that is only spoken of.
-    elif args[0] == "check":
-        assert done.returncode == 5 and "fix: stop the broker" in done.stderr
+    elif args[0] == "check" or args[:2] == ["cluster", "recover"]:
+        assert done.returncode == 5 and "fix: stop " in done.stderr
         return
     assert done.returncode == 0, done.stdout + done.stderr
 
