@@ -351,8 +351,10 @@ impl Partition {
             is_complete
         })?;
         require("S5 the watermark rose below the minimum ISR", || {
+            // A replica keeps the watermark that it had before an unclean election.
+            let is_kept = before.is_some_and(|before| before.watermark >= seen.watermark);
             own.isr.len() >= usize::from(own.min_isr)
-                || (self.has_lost() && self.committed.is_empty())
+                || (self.has_lost() && (is_kept || self.committed.is_empty()))
         })?;
         let has_history = !self.is_volatile() && !self.has_lost();
         let mut next = self.committed();
