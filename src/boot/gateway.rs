@@ -102,6 +102,13 @@ impl Process {
     }
 }
 
+/// The running program, even after an upgrade has replaced its file.
+fn own_program() -> Command {
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0("rapidmq");
+    command
+}
+
 impl Operator for Process {
     fn take_events(&self) -> Vec<Event> {
         logging::take_events()
@@ -123,9 +130,7 @@ impl Operator for Process {
     }
 
     fn start_mirror_reader(&self, socket: OwnedFd) -> io::Result<Child> {
-        // This path names the running program even after an upgrade has replaced its file.
-        Command::new("/proc/self/exe")
-            .arg0("rapidmq")
+        own_program()
             .args(["mirror", "reader"])
             .process_group(0)
             .stdin(socket)
@@ -175,7 +180,7 @@ impl Operator for Process {
             return Err(io::Error::new(io::ErrorKind::Unsupported, why));
         }
         let own = std::process::id().to_string();
-        Command::new(std::env::current_exe()?)
+        own_program()
             .args([
                 "bench", "scale", "--nice", "--output", "json", "--pid", &own,
             ])

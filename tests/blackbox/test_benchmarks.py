@@ -1,6 +1,7 @@
 """Measuring a broker: from the console's operations and from the command line."""
 
 import json
+import shutil
 import subprocess
 
 import pytest
@@ -49,6 +50,20 @@ def test_a_measurement_that_is_stopped_leaves_no_process_and_no_topic(port):
     assert port.ask("POST", f"/v1/benchmarks/{begun['id']}/stop")[1]["state"] == "stopped"
     wait_until("no topic", lambda: topics(port) == [])
     assert port.ask("POST", "/v1/benchmarks", LOADS)[0] == 201
+
+
+def test_a_measurement_runs_after_an_upgrade_has_replaced_the_program(tmp_path, monkeypatch):
+    program = tmp_path / "rapidmq"
+    shutil.copy(binary(), program)
+    monkeypatch.setenv("TEST_BIN", str(program))
+    with Broker(tmp_path / "data") as broker:
+        program.unlink()
+        port = Http(broker.http)
+        status, begun = port.ask("POST", "/v1/benchmarks", {**LOADS, "patterns": ["steady"]})
+        assert status == 201, begun
+        path = f"/v1/benchmarks/{begun['id']}"
+        wait_until("measured", lambda: port.get(path)["state"] != "running")
+        assert port.get(path)["state"] == "done"
 
 
 @pytest.mark.parametrize("wrong", [{"patterns": ["odd"]}, {"patterns": []}, {"record_bytes": [7]}, {"connections": [1, 1]}, {"connections": [0]}, {"seconds": 0}, {"acks": "2"}])
