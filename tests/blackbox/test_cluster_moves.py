@@ -6,10 +6,11 @@ import threading
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
-from broker import wait_until
+from broker import Broker, wait_until
 from clients import kafka_tool
 from cluster import Cluster, Loopback, Node
 from test_cluster_status import status
+from test_http_api import Http
 from test_http_logins import secured
 
 PARTITIONS, FILLER = 4, b"." * 1000
@@ -150,6 +151,15 @@ def test_a_broker_is_drained_and_decommissioned_although_another_is_killed(clust
     assert status(third)["voters"] == [node["id"] for node in status(third)["nodes"]] == [2, 3, 4]
     first.spawn()
     assert first.process.wait(30) != 0 and first.log().count("was decommissioned") >= 2
+
+
+def test_a_cancellation_for_a_partition_that_does_not_exist_is_refused(tmp_path):
+    with Broker(tmp_path / "data") as broker:
+        port = Http(broker.http)
+        assert port.ask("POST", "/v1/topics", {"name": "t", "partitions": 1})[0] == 201
+        for topic, partition in ("other", 0), ("t", 1), ("t", 1 << 40):
+            assert port.problem("POST", "/v1/cluster/moves/cancel", {"topic": topic, "partition": partition}) == "RMQ-3001"
+        assert port.ask("POST", "/v1/cluster/moves/cancel", {"topic": "t", "partition": 0})[0] == 200
 
 
 def test_moves_need_the_right_to_alter_the_cluster_and_are_audited(tmp_path):

@@ -110,20 +110,31 @@ pub(super) fn chosen(
     ask: &Ask,
     wanted: Chosen,
 ) -> Result<Option<Vec<(String, PartitionId)>>, Problem> {
+    let find = |topic: &String| {
+        let catalogue = ask.desk.state.catalogue()?;
+        catalogue.topic(&TopicKey::Name(topic.clone()))
+    };
     match (wanted.topic, wanted.partition) {
         (None, None) => Ok(None),
         (None, Some(_)) => Err(Problem::new(
             UNKNOWN_PARTITION,
             "a partition needs its topic",
         )),
-        (Some(topic), Some(partition)) => Ok(Some(vec![(topic, index(partition))])),
+        (Some(topic), Some(partition)) => {
+            let unknown = format!("there is no partition {topic}/{}", partition.0);
+            let partition = index(partition);
+            find(&topic)
+                .filter(|found| {
+                    found
+                        .partitions
+                        .iter()
+                        .any(|one| one.partition == partition)
+                })
+                .ok_or_else(|| Problem::new(UNKNOWN_PARTITION, unknown))?;
+            Ok(Some(vec![(topic, partition)]))
+        }
         (Some(topic), None) => {
-            let found = ask
-                .desk
-                .state
-                .catalogue()
-                .and_then(|all| all.topic(&TopicKey::Name(topic.clone())));
-            let found = found
+            let found = find(&topic)
                 .ok_or_else(|| Problem::new(UNKNOWN_TOPIC, format!("there is no topic {topic}")))?;
             Ok(Some(
                 found
