@@ -103,7 +103,8 @@ def test_a_documented_command_works_beside_a_broker(request, words):
     if "required arguments were not provided" in done.stderr or "\nCommands:\n" in done.stderr:
         done = run(*args, "--help")  # A verb that is only spoken of.
     elif args[0] == "check" or args[:2] == ["cluster", "recover"]:
-        assert done.returncode == 5 and "fix: stop " in done.stderr
+        remedy = "fix: stop the broker" if args[0] == "check" else "fix: stop every survivor"
+        assert done.returncode == 5 and remedy in done.stderr
         return
     assert done.returncode == 0, done.stdout + done.stderr
 

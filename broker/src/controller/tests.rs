@@ -471,12 +471,25 @@ fn internal_topics_grow_first_and_the_copies_are_bounded() {
             .sum::<usize>()
     };
     assert_eq!([2, 3, 4].map(adding), [2 * ADDING_MAX - 100, 100, 0]);
-    let copies_to = |broker| {
-        let all = rig.image.partitions();
-        all.filter(|(_, one)| one.adding.contains(&b(broker)))
-            .count()
+}
+
+#[test]
+fn unfinished_copies_to_one_broker_leave_room_for_another() {
+    let mut rig = Rig::new();
+    let copies = |rig: &Rig| {
+        [2, 3].map(|broker| {
+            let all = rig.image.partitions();
+            all.filter(|(_, one)| one.adding.contains(&b(broker)))
+                .count()
+        })
     };
-    assert_eq!([2, 3].map(copies_to), [ADDING_MAX; 2]);
+    rig.kill(2);
+    rig.commit(&MetadataCommand::CreateTopics(vec![spec("A", 2, 500)]));
+    rig.wait(2_000);
+    assert_eq!(copies(&rig), [0, ADDING_MAX]);
+    rig.start(2);
+    rig.wait(2_000);
+    assert_eq!(copies(&rig), [ADDING_MAX; 2]);
 }
 
 #[test]
