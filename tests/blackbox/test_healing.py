@@ -17,12 +17,15 @@ def value(number):
     return b"rotten-%06d" % number * 8000
 
 
-def write(bootstrap):
-    """Each record is a batch and a group of its own."""
+def write(bootstrap, nodes):
+    """Each record is a batch and a group of its own, so damage takes exactly one record."""
     producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "linger.ms": 0, "log_level": 0})
     for number in range(RECORDS):
         producer.produce("rotten", value(number), partition=0)
         assert producer.flush(30) == 0
+        # While a segment file is being made, records go to the journal and later share one group.
+        for node in nodes:
+            segment_of(node, number)
 
 
 def read(bootstrap):
@@ -59,7 +62,7 @@ def metric(node, name):
 
 
 def test_the_scrub_of_a_single_broker_names_damage_before_a_client_meets_it(broker):
-    write(broker.address)
+    write(broker.address, [broker])
     rot(broker, 7)
     scrub_now(broker)
     wait_until("the log names the damage", lambda: "rotten/0: the scrub found unreadable records, the first at offset 7" in broker.log())
@@ -69,8 +72,8 @@ def test_the_scrub_of_a_single_broker_names_damage_before_a_client_meets_it(brok
 def test_helical_damage_heals_and_a_range_without_a_copy_is_reported(tmp_path):
     with Cluster(tmp_path) as cluster:
         cluster.create("rotten", configs=SMALL)
-        write(cluster.bootstrap)
         nodes = cluster.nodes
+        write(cluster.bootstrap, nodes)
         # Records 3, 4 and 5 each stay on one replica. One node also loses a whole file while it is down.
         for node, numbers in zip(nodes, [(3, 4, 45), (4, 5, 14), (5, 3, 58)]):
             for number in numbers:
