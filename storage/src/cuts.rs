@@ -60,7 +60,10 @@ pub(crate) struct Cuts {
 
 impl Cuts {
     pub(crate) fn begin(&mut self, shared: &mut Shared, id: LogId, request: Request) {
-        let Some(replica) = &mut shared.logs.live_mut(id).replica else {
+        let log = shared.logs.live_mut(id);
+        // The next stream names the leader's log start again.
+        log.log_start_waiting = Offset::ZERO;
+        let Some(replica) = &mut log.replica else {
             invariant!("only a follower is cut")
         };
         assert!(!replica.is_cutting, "a log has one cut at a time");

@@ -14,6 +14,7 @@ mod flush;
 mod group;
 mod open_files;
 pub(crate) mod retention;
+mod start;
 mod wall;
 
 use std::collections::{BTreeMap, VecDeque};

@@ -59,6 +59,8 @@ pub(crate) enum Purpose {
     CutJob(LogId),
     /// The producers at a cut are written.
     CutSnapshot(LogId),
+    /// Any other snapshot of the producers is written.
+    Snapshot(LogId),
     /// A repair takes a step.
     Repair,
     /// The bookmark of the scrub is loaded.

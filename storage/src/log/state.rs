@@ -123,6 +123,8 @@ pub(crate) struct Log {
     pub(crate) log_start: Offset,
     /// The requested log start. It takes effect when its manifest record is durable.
     pub(crate) log_start_wanted: Offset,
+    /// The log start that waits for a producer snapshot, or zero.
+    pub(crate) log_start_waiting: Offset,
     /// Offsets below this one are as durable as the configuration demands.
     pub(crate) stored_upto: Offset,
     /// The high watermark, set by the broker. Nothing above it is deleted.
@@ -164,6 +166,8 @@ pub(crate) struct Log {
     pub(crate) snapshot: Option<(Offset, Bytes)>,
     /// Offsets of the snapshots on the device, oldest first.
     pub(crate) snapshots: VecDeque<Offset>,
+    /// How many of them are still being written.
+    pub(crate) snapshot_writes: u32,
     /// No batch is written before this manifest record is durable. At first it is the record that created the log, or a crash
     /// could assign the id to another log (I13).
     pub(crate) write_gate: u64,
@@ -189,6 +193,7 @@ impl Log {
             config,
             log_start: Offset::ZERO,
             log_start_wanted: Offset::ZERO,
+            log_start_waiting: Offset::ZERO,
             stored_upto: Offset::ZERO,
             committed_upto: Offset::ZERO,
             flushed_upto: Offset::ZERO,
@@ -216,6 +221,7 @@ impl Log {
             mark_file: None,
             snapshot: None,
             snapshots: VecDeque::new(),
+            snapshot_writes: 0,
             write_gate: 0,
             gate: 0,
             holes: Vec::new(),

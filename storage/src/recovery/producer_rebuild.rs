@@ -1,7 +1,7 @@
 //! Producer state of one log from a snapshot and the batches after it.
 //!
 //! Owns: deciding whether a snapshot belongs to this history; feeding batches to the table.
-//! Never: trusts a snapshot that the chain hash does not confirm (I9).
+//! Never: trusts a snapshot that the chain hash does not confirm (I9), unless it stands at the log start.
 //! Invariants: the table is that of a snapshot plus all batches from its offset on, or of all batches fed. It
 //! starts anew behind deleted batches that it has not seen.
 //! Source: docs/design/kafka.md#producer-state, docs/design/storage.md#invariants (I9).
@@ -41,7 +41,10 @@ impl ProducerRebuild {
     ) -> Self {
         let is_confirmed = snapshot.is_none();
         let table = with_floor(ProducerTable::default(), floor);
-        Self {
+        let at_start = snapshot.as_ref().map(|file| &file.state.snapshot);
+        let at_start = at_start.filter(|one| one.upto == log_start.get());
+        let chain = at_start.map(|one| one.chain);
+        let mut rebuild = Self {
             snapshot,
             table,
             is_confirmed,
@@ -50,7 +53,12 @@ impl ProducerRebuild {
             log_start,
             fed_upto: Offset::ZERO,
             now_ms,
+        };
+        if chain.is_some() {
+            // Every batch that could confirm or refute it is deleted.
+            rebuild.reach(log_start, chain);
         }
+        rebuild
     }
 
     /// Batches below this offset are not needed.

@@ -122,7 +122,11 @@ impl DerivedFiles {
         let flushed = log.flushed_upto;
         if let Some((upto, contents)) = log.snapshot.take_if(|(upto, _)| *upto <= flushed) {
             let path = snapshot_path(log.partition, upto);
-            outbox.file(Purpose::Derived, FileOp::Replace { path, contents });
+            outbox.file(
+                Purpose::Snapshot(log.id),
+                FileOp::Replace { path, contents },
+            );
+            log.snapshot_writes += 1;
             debug_assert!(
                 log.snapshots.back() != Some(&upto),
                 "a snapshot is listed once, or removing the old one would remove it"

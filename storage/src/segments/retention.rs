@@ -131,14 +131,14 @@ impl Segments {
         let log = shared.logs.live_mut(id);
         // A follower takes its log start from the leader, so its own clock deletes nothing.
         if log.is_follower() {
-            return;
+            return self.resume_log_start(shared, id);
         }
         let start = log.retained_from(wall_ms).min(log.last_stable());
-        Self::request_log_start(&mut shared.manifest, log, start);
+        self.raise_log_start(shared, id, start);
     }
 
     /// Queues the record that raises the log start, unless a higher start was already requested.
-    pub(crate) fn request_log_start(manifest: &mut Manifest, log: &mut Log, start: Offset) {
+    pub(super) fn request_log_start(manifest: &mut Manifest, log: &mut Log, start: Offset) {
         assert!(
             start <= log.committed_upto,
             "nothing above the high watermark is deleted"

@@ -57,6 +57,7 @@ impl Store {
                 let (cuts, mut parts) = self.cuts(now);
                 cuts.handle_saved(&mut parts, id);
             }
+            Purpose::Snapshot(id) => self.segments.handle_snapshot_written(&mut self.shared, id),
             Purpose::Repair => self.repairs.handle_step_done(&mut self.shared, outcome),
             Purpose::ScrubBookmark => self.scrubber.handle_loaded(&outcome),
             Purpose::Space => self.complete_space_poll(now, &outcome),

@@ -17,7 +17,6 @@ use crate::log::LogConfig;
 use crate::log::state::Log;
 use crate::manifest::Then;
 use crate::schedule::StoreEvent;
-use crate::segments::Segments;
 
 impl Store {
     /// Creates an empty log. If the partition already has one, applies the configuration and returns that log.
@@ -96,7 +95,7 @@ impl Store {
 
     /// Moves the log start to `before`, but not past the high watermark. [`StoreEvent::LogStartMoved`] reports that it is durable.
     pub fn delete_records(&mut self, _now: Now, id: LogId, before: Offset) {
-        let Some(log) = self.shared.logs.get_mut(&id) else {
+        let Some(log) = self.shared.logs.get(&id) else {
             // The caller may hold the id of a deleted log.
             return;
         };
@@ -109,14 +108,15 @@ impl Store {
                 .schedule
                 .emit_event(StoreEvent::LogStartMoved(id));
         } else {
-            Segments::request_log_start(&mut self.shared.manifest, log, before);
+            self.segments.raise_log_start(&mut self.shared, id, before);
         }
     }
 
     /// The highest log start that was requested. It takes effect when it is durable.
     #[must_use]
     pub fn requested_start(&self, id: LogId) -> Option<Offset> {
-        self.shared.logs.get(&id).map(|log| log.log_start_wanted)
+        let log = self.shared.logs.get(&id)?;
+        Some(log.log_start_wanted.max(log.log_start_waiting))
     }
 
     /// Deletes a log, if it exists. Reads and appends fail at once; the files go when the manifest record is durable (I6).

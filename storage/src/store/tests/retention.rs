@@ -1,10 +1,13 @@
 //! Retention, DeleteRecords, deletion of logs.
 
+use model::batch::{BatchBuilder, BatchInfo, BatchProducer, NewRecord};
+use model::ids::{BatchSequence, ProducerEpoch, ProducerId};
 use model::offset::Offset;
+use model::prng::Prng;
 
 use super::world::{EPOCH_MS, World, batch, small_config};
 use crate::ids::LogId;
-use crate::log::LogConfig;
+use crate::log::{Admit, LogConfig};
 use crate::store::StoreEvent;
 
 fn filled(config: LogConfig) -> (World, LogId) {
@@ -179,4 +182,57 @@ fn a_clock_that_jumps_ahead_deletes_nothing_until_it_stays_there() {
     world.pass_ms(200_000);
     assert_eq!(log_start(&world, id), 60);
     assert_eq!(segments(&world), 0);
+}
+
+/// A log with three batches of one producer, and the last of them.
+fn produced() -> (World, LogId, BatchInfo) {
+    let mut world = World::new();
+    let id = world.log(0);
+    let append = |sequence| {
+        let mut builder = BatchBuilder::new(EPOCH_MS).producer(BatchProducer {
+            id: ProducerId::new(7),
+            epoch: ProducerEpoch::new(0),
+            base_sequence: Some(BatchSequence::new(sequence)),
+        });
+        builder.push(&NewRecord::value(EPOCH_MS, b"once")).unwrap();
+        let batch = builder.build();
+        let info = BatchInfo::parse(&batch).unwrap();
+        let appended = world.store.append(world.now, id, batch[..].into(), &info);
+        assert!(appended.is_ok(), "{appended:?}");
+        world.settle();
+        info
+    };
+    let [.., last] = [0, 1, 2].map(append);
+    (world, id, last)
+}
+
+#[test]
+fn a_retry_of_a_deleted_batch_is_a_duplicate_after_a_power_cut_at_any_step() {
+    let is_known = |world: &World, id, last: &BatchInfo| {
+        let producers = &world.store.shared.logs.live(id).producers;
+        matches!(producers.admit(EPOCH_MS, last), Admit::Duplicate { .. })
+    };
+    let mut starts = Vec::new();
+    for steps in 0..12 {
+        let (mut world, id, last) = produced();
+        world.store.delete_records(world.now, id, Offset::new(3));
+        for _ in 0..steps {
+            world.round();
+            if !world.pending.is_empty() {
+                // The newest goes first, so that the manifest overtakes the snapshot if it can.
+                world.complete(world.pending.len() - 1);
+            }
+        }
+        let mut prng = Prng::new(steps);
+        let (mut world, _) = world.restart(&mut prng);
+        assert!(is_known(&world, id, &last), "after {steps} steps");
+        starts.push(log_start(&world, id));
+        // The next batch continues a chain hash that the start had to begin anew.
+        world.settle();
+        world.append(id, 1, 10);
+        world.settle();
+        let (world, _) = world.restart(&mut prng);
+        assert!(is_known(&world, id, &last), "a second time");
+    }
+    assert_eq!((starts[0], starts[11]), (0, 3));
 }
