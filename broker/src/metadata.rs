@@ -30,6 +30,7 @@ mod replicas;
 pub mod restored;
 mod routes;
 pub mod settings;
+mod sides;
 mod strength;
 pub mod telemetry;
 pub mod tokens;
@@ -66,6 +67,7 @@ pub use replicas::{
 };
 pub use routes::Routes;
 pub use settings::{TimestampType, TopicSettings};
+pub use sides::{SIDE_PREFIX, partner_id};
 pub use strength::FACTOR_MARK;
 pub use users::{User, UserChange};
 pub use view::metadata_view;
@@ -184,6 +186,8 @@ pub enum MetadataCommand {
     RaiseEpoch(TopicId, LeaderEpoch),
     /// Open mirrored topics for writers.
     ReleaseTopics(Vec<TopicId>),
+    /// Make the side topic of this topic, unless it exists.
+    MakeSideTopic(TopicId),
 }
 
 /// The result of a command; lists are in the command's order.

@@ -44,6 +44,7 @@ mod reconcile;
 mod relay;
 mod reports;
 mod roles;
+mod sides;
 mod stop;
 mod succession;
 mod survey;

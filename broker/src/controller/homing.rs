@@ -64,8 +64,10 @@ impl Homing {
 }
 
 fn possible(image: &Image) -> impl Iterator<Item = Election> {
-    let displaced = image.partitions().filter(|(_, state)| {
-        state.moving.is_none() && state.leader.as_ref() != state.replicas.first()
+    let displaced = image.partitions().filter(|(tp, state)| {
+        state.moving.is_none()
+            && state.leader.as_ref() != state.replicas.first()
+            && image.beside(*tp).is_none()
     });
     let elections = displaced.filter_map(|(tp, _)| preferred(image, tp).ok());
     elections.filter(|election| is_wanted(image, election.leader))

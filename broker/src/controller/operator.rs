@@ -78,7 +78,7 @@ pub fn plan_preferred(
     (outcomes, elections)
 }
 
-/// Finds a partition by the name of its topic.
+/// Finds a partition by the name of its topic. An operator may have to elect a side partition's leader too.
 ///
 /// # Errors
 /// There is no such partition.
@@ -87,7 +87,10 @@ pub fn locate(
     topic: &str,
     partition: PartitionId,
 ) -> Result<TopicPartition, ElectionError> {
-    let tp = image.topic_by_name(topic).map(|topic| TopicPartition {
+    let found = image
+        .topic_by_name(topic)
+        .or_else(|| image.side_by_name(topic));
+    let tp = found.map(|topic| TopicPartition {
         topic: topic.id,
         partition,
     });

@@ -9,6 +9,7 @@
 mod duties;
 mod moves;
 mod replicas;
+mod sides;
 
 use std::sync::Arc;
 
@@ -60,6 +61,7 @@ impl StateMachine {
             changes: Vec::new(),
         };
         let result = next.run(command);
+        next.follow_changes(image);
         debug_assert_eq!(next.image.index, index, "no command moves the index");
         debug_assert!(
             next.image.producer_id_next >= image.producer_id_next,
@@ -154,6 +156,7 @@ impl Step {
                 self.change_mirrored(&[*id], |topic| topic.raise_epoch(*epoch))
             }
             MetadataCommand::ReleaseTopics(ids) => self.change_mirrored(ids, TopicState::release),
+            MetadataCommand::MakeSideTopic(id) => MetadataResult::Each(vec![self.make_side(*id)]),
             MetadataCommand::AlterUsers(changes) => {
                 self.changes.push(Change::UsersChanged);
                 self.each(changes, |step, change| step.image.alter_user(change))
@@ -211,7 +214,7 @@ impl Step {
         );
         let led: Vec<Arc<TopicState>> = self
             .image
-            .topics()
+            .topics_and_sides()
             .filter(|topic| {
                 topic
                     .partitions
@@ -318,21 +321,9 @@ impl Step {
                 "topic id is already used".to_owned(),
             ));
         }
-        self.check_room(1, spec.assignment.len())?;
+        self.image.check_room(1, spec.assignment.len())?;
         self.check_members(&spec.assignment)?;
         check_assignment(&spec.assignment)
-    }
-
-    fn check_room(&self, topics: usize, partitions: usize) -> Result<(), MetadataError> {
-        if self.image.topic_count() + topics > limits::TOPICS_MAX {
-            let what = format!("the cluster has {} topics", limits::TOPICS_MAX);
-            return Err(MetadataError::LimitReached(what));
-        }
-        if self.image.partition_count() + partitions as u64 > PARTITIONS_MAX {
-            let what = format!("the cluster may have {PARTITIONS_MAX} partitions");
-            return Err(MetadataError::LimitReached(what));
-        }
-        Ok(())
     }
 
     fn delete(&mut self, id: &TopicId) -> Result<(), MetadataError> {
@@ -347,8 +338,11 @@ impl Step {
                 topic.name
             )));
         }
-        self.image.remove_topic(&topic, self.image.index);
-        self.changes.push(Change::TopicDeleted(*id));
+        let side = self.image.side_topic(*id).cloned();
+        for one in [topic].into_iter().chain(side) {
+            self.image.remove_topic(&one, self.image.index);
+            self.changes.push(Change::TopicDeleted(one.id));
+        }
         debug_assert!(
             self.image.creator(*id).is_none(),
             "a deleted topic counts for no user"
@@ -376,7 +370,8 @@ impl Step {
             return Err(MetadataError::InvalidPartitions(what));
         }
         let mut topic = TopicState::clone(topic);
-        self.check_room(0, added.len())?;
+        let logs = 1 + usize::from(self.image.side_topic(topic.id).is_some());
+        self.image.check_room(0, logs * added.len())?;
         self.check_members(added)?;
         check_assignment(added)?;
         check_partition_count(topic.partitions.len() + added.len())?;
@@ -385,9 +380,10 @@ impl Step {
             self.image.owners.add(&owner, topic.id, added.len());
         }
         self.extend_topic(&mut topic, added);
-        self.changes
-            .push(Change::PartitionsAdded(topic.id, PartitionId::new(old)));
+        let (id, first) = (topic.id, PartitionId::new(old));
+        self.changes.push(Change::PartitionsAdded(id, first));
         self.image.put_topic(topic);
+        self.extend_side(id, first);
         Ok(())
     }
 
@@ -497,6 +493,20 @@ impl Step {
                 MetadataResult::Each(vec![Err(MetadataError::LimitReached(what))])
             }
         }
+    }
+}
+
+impl Image {
+    pub(super) fn check_room(&self, topics: usize, partitions: usize) -> Result<(), MetadataError> {
+        if self.topic_count() + topics > limits::TOPICS_MAX {
+            let what = format!("the cluster has {} topics", limits::TOPICS_MAX);
+            return Err(MetadataError::LimitReached(what));
+        }
+        if self.partition_count() + partitions as u64 > PARTITIONS_MAX {
+            let what = format!("the cluster may have {PARTITIONS_MAX} partitions");
+            return Err(MetadataError::LimitReached(what));
+        }
+        Ok(())
     }
 }
 

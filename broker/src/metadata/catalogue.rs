@@ -91,7 +91,7 @@ impl Catalogue for Image {
     }
 
     fn partition_count(&self) -> u64 {
-        self.partition_count()
+        self.visible_partition_count()
     }
 
     fn snapshot(&self) -> Bytes {

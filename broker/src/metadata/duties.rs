@@ -31,12 +31,14 @@ impl Image {
         duties.filter_map(|(broker, duty)| (*duty == Duty::Leaving).then_some(*broker))
     }
 
-    /// The partitions with a replica on a broker.
+    /// The partitions with a replica on a broker, side partitions included.
     pub fn replicas_on(
         &self,
         broker: BrokerId,
     ) -> impl Iterator<Item = (TopicPartition, &PartitionState)> {
-        let topics = self.topics().filter(|topic| !topic.is_audit_log());
+        let topics = self
+            .topics_and_sides()
+            .filter(|topic| !topic.is_audit_log());
         let partitions = topics.flat_map(|topic| topic.records());
         partitions.filter(move |(_, state)| state.replicas.contains(&broker))
     }

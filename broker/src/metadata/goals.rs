@@ -13,7 +13,9 @@ use api::moves::{Duty, Move};
 use api::plans::{Dependent, Goal, PlanError, PlannedMove};
 use model::ids::{BrokerId, MetaIndex, TopicPartition};
 
-use super::{Image, MetadataCommand, MetadataResult, ReplicaCommand, StateMachine, Targets};
+use super::{
+    Image, MetadataCommand, MetadataResult, PartitionState, ReplicaCommand, StateMachine, Targets,
+};
 use layout::Layout;
 
 /// A partition with its target, or none for a cancellation.
@@ -29,8 +31,10 @@ pub(super) fn plan(image: &Image, goal: &Goal) -> Result<Vec<PlannedMove>, PlanE
         Goal::Duty(broker, Duty::Serving) => {
             // A move that also empties another broker goes on, or that one would wait for ever.
             let is_needed = |one: &BrokerId| *one != broker && image.duty(*one) != Duty::Serving;
-            let away = image.moving().filter(|(_, state)| {
-                state.removing.contains(&broker) && !state.removing.iter().any(is_needed)
+            let away = image.moving().filter(|(tp, state)| {
+                image.beside(*tp).is_none()
+                    && state.removing.contains(&broker)
+                    && !state.removing.iter().any(is_needed)
             });
             away.map(|(tp, _)| (tp, None)).collect()
         }
@@ -53,10 +57,14 @@ pub(super) fn plan(image: &Image, goal: &Goal) -> Result<Vec<PlannedMove>, PlanE
 }
 
 pub(super) fn dependents(image: &Image, broker: BrokerId) -> Vec<Dependent> {
-    let members = image
-        .replicas_on(broker)
-        .filter(|(_, state)| state.isr.contains(&broker));
-    let needing = members.filter(|(_, state)| state.isr.len() <= usize::from(state.min_isr));
+    let needs = |state: &PartitionState| {
+        state.isr.contains(&broker) && state.isr.len() <= usize::from(state.min_isr)
+    };
+    // A side partition is named only if its partition does not say the same.
+    let needing = image.replicas_on(broker).filter(|(tp, state)| {
+        let beside = image.beside(*tp).and_then(|tp| image.partition(tp));
+        needs(state) && !beside.is_some_and(needs)
+    });
     let each = needing.filter_map(|(tp, state)| {
         debug_assert!(state.min_isr > 0, "the last member is always needed");
         Some(Dependent {

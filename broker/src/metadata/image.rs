@@ -3,8 +3,8 @@
 //! Owns: topics by id and by name, tombstones, registered brokers, broker configs, quotas, the producer-id
 //! allocator.
 //! Never: decides anything; `apply` makes a new image from an old one.
-//! Invariants: every topic is in the id, name and collision maps or in none; a deleted id never names a
-//! live topic; cloning shares all trees.
+//! Invariants: every topic is in the id, name and collision maps or in none, and a side topic only in the first; a
+//! deleted id never names a live topic; cloning shares all trees.
 //! Source: docs/design/metadata.md#state-machine.
 
 use std::collections::BTreeMap;
@@ -53,6 +53,8 @@ pub struct Image {
     pub(super) producer_id_next: u64,
     pub(super) quotas: QuotaTable,
     pub(super) partitions: u64,
+    /// Those of `partitions` that belong to side topics.
+    pub(super) side_partitions: u64,
     /// The partitions whose record has a running move.
     pub(super) moving: RedBlackTreeSetSync<TopicPartition>,
     pub(super) acls: AclTable,
@@ -83,7 +85,7 @@ impl Image {
         }
     }
 
-    /// A topic by id.
+    /// A topic or a side topic by id. Clients go through [`Self::resolve`].
     #[must_use]
     pub fn topic(&self, id: TopicId) -> Option<&Arc<TopicState>> {
         self.by_id.get(&id)
@@ -100,13 +102,19 @@ impl Image {
     pub fn resolve(&self, key: &TopicKey) -> Option<&Arc<TopicState>> {
         match key {
             TopicKey::Name(name) => self.topic_by_name(name),
-            TopicKey::Id(id) => self.topic(*id),
+            TopicKey::Id(id) => self.topic(*id).filter(|topic| !topic.is_side()),
         }
     }
 
     /// Every topic, in name order.
     pub fn topics(&self) -> impl Iterator<Item = &Arc<TopicState>> {
         self.by_name.values()
+    }
+
+    /// Every topic in name order, and then the side topics.
+    pub fn topics_and_sides(&self) -> impl Iterator<Item = &Arc<TopicState>> {
+        let all = self.by_id.values().take_while(|_| self.side_partitions > 0);
+        self.topics().chain(all.filter(|topic| topic.is_side()))
     }
 
     /// Names of topics after one, in order.
@@ -122,18 +130,23 @@ impl Image {
         last.map_or_else(MetaIndex::default, |(index, _)| *index)
     }
 
-    /// Number of topics.
+    /// Number of topics, without side topics.
     #[must_use]
     pub fn topic_count(&self) -> usize {
-        debug_assert_eq!(
-            self.by_id.size(),
-            self.by_name.size(),
-            "every topic has an id and a name"
+        debug_assert!(
+            self.by_id.size() == self.by_name.size() || self.side_partitions > 0,
+            "only a side topic has no entry among the names"
         );
-        self.by_id.size()
+        self.by_name.size()
     }
 
-    /// Number of partitions of all topics.
+    /// Number of partitions that clients can see.
+    #[must_use]
+    pub fn visible_partition_count(&self) -> u64 {
+        self.partition_count() - self.side_partitions
+    }
+
+    /// Number of partitions of all topics and side topics.
     #[must_use]
     pub fn partition_count(&self) -> u64 {
         debug_assert!(
@@ -219,12 +232,14 @@ impl Image {
     }
 
     /// Whether a follower is in sync, fit and intact, so that it can replace a working leader.
+    /// It must be able to lead the side log too, or the queues would stop.
     #[must_use]
     pub fn may_take_over(&self, id: BrokerId, tp: TopicPartition) -> bool {
         self.is_fit(id, tp)
             && self.partition(tp).is_some_and(|state| {
                 state.leader != Some(id) && state.isr.contains(&id) && !state.holed.contains(&id)
             })
+            && self.may_partner_follow(id, tp)
     }
 
     /// Ids of the registered brokers, ascending.
@@ -342,16 +357,20 @@ impl Image {
                     .all(|(old, new)| old.leader_epoch <= new.leader_epoch),
                 "leader epochs never fall"
             );
-            self.partitions -= old.partitions.len() as u64;
         }
-        self.partitions += topic.partitions.len() as u64;
+        let old = self.topic(topic.id).map_or(0, |old| old.partitions.len());
+        let added = (topic.partitions.len() - old) as u64;
+        self.partitions += added;
         let topic = Arc::new(topic);
-        self.by_folded_name
-            .insert_mut(names::fold(&topic.name), topic.name.clone());
-        self.by_name
-            .insert_mut(topic.name.clone(), Arc::clone(&topic));
+        if topic.is_side() {
+            self.side_partitions += added;
+        } else {
+            self.by_folded_name
+                .insert_mut(names::fold(&topic.name), topic.name.clone());
+            self.by_name
+                .insert_mut(topic.name.clone(), Arc::clone(&topic));
+        }
         self.by_id.insert_mut(topic.id, topic);
-        debug_assert_eq!(self.by_id.size(), self.by_name.size());
         debug_assert_eq!(
             self.by_folded_name.size(),
             self.by_name.size(),
@@ -362,7 +381,7 @@ impl Image {
             "the caller checked the room for partitions"
         );
         debug_assert!(
-            self.by_id.size() <= model::limits::TOPICS_MAX,
+            self.by_name.size() <= model::limits::TOPICS_MAX,
             "the caller checked the room for topics"
         );
     }
@@ -385,12 +404,14 @@ impl Image {
         }
         if let Some(topic) = self.by_id.get_mut(&tp.topic) {
             // With a second reference, each record of one entry would copy the topic and a path of its vector again.
-            self.by_name.remove_mut(&topic.name);
+            let is_named = !topic.is_side() && self.by_name.remove_mut(&topic.name);
             Arc::make_mut(topic)
                 .partitions
                 .set_mut(tp.partition.get() as usize, state);
-            self.by_name
-                .insert_mut(topic.name.clone(), Arc::clone(topic));
+            if is_named {
+                self.by_name
+                    .insert_mut(topic.name.clone(), Arc::clone(topic));
+            }
         }
     }
 
@@ -402,11 +423,15 @@ impl Image {
             "a topic leaves with the partitions that were counted"
         );
         assert!(self.by_id.remove_mut(&topic.id), "removed topic was there");
-        assert!(
-            self.by_name.remove_mut(&topic.name),
-            "removed topic had its name"
-        );
-        self.by_folded_name.remove_mut(&names::fold(&topic.name));
+        if topic.is_side() {
+            self.side_partitions -= topic.partitions.len() as u64;
+        } else {
+            assert!(
+                self.by_name.remove_mut(&topic.name),
+                "removed topic had its name"
+            );
+            self.by_folded_name.remove_mut(&names::fold(&topic.name));
+        }
         self.partitions -= topic.partitions.len() as u64;
         self.owners.remove(topic.id, topic.partitions.len());
         for (tp, _) in topic.records().filter(|(_, state)| state.moving.is_some()) {
@@ -415,7 +440,7 @@ impl Image {
         self.put_tombstone(topic.id, index);
         debug_assert_eq!(
             self.by_folded_name.size(),
-            self.by_id.size(),
+            self.by_name.size(),
             "a topic leaves every index"
         );
         debug_assert!(

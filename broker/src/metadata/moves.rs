@@ -136,10 +136,11 @@ impl Image {
         })
     }
 
-    /// The running moves, by topic name and partition.
+    /// The running moves, by topic name and partition. Side partitions only follow, and are left out.
     #[must_use]
     pub fn moves(&self) -> Vec<Moving> {
-        let each = self.moving().filter_map(|(tp, state)| {
+        let visible = self.moving().filter(|(tp, _)| self.beside(*tp).is_none());
+        let each = visible.filter_map(|(tp, state)| {
             Some(Moving {
                 topic: self.topic(tp.topic)?.name.clone(),
                 partition: tp.partition,
@@ -155,7 +156,10 @@ impl Image {
         });
         let mut moves: Vec<Moving> = each.collect();
         moves.sort_by(|one, next| one.topic.cmp(&next.topic));
-        debug_assert_eq!(moves.len(), self.moving.size(), "every move is listed");
+        debug_assert!(
+            moves.len() == self.moving.size() || self.side_partitions > 0,
+            "every move is listed"
+        );
         moves
     }
 }

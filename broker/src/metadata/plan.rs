@@ -24,7 +24,7 @@ use super::configs::value::Lookup;
 use super::image::ConfigMap;
 use super::placement::{Spread, place};
 use super::strength::{FACTOR_DEFAULT, FACTOR_MARK};
-use super::{Image, TopicSpec, names, settings};
+use super::{Image, SIDE_PREFIX, TopicSpec, names, settings};
 use crate::config::BrokerConfig;
 
 pub mod alter;
@@ -55,6 +55,10 @@ fn plan_one(
     if topic.name == names::METADATA_TOPIC {
         let what = format!("topic {} holds the metadata and is not created", topic.name);
         return Err(MetadataError::InvalidRequest(what));
+    }
+    if topic.name.starts_with(SIDE_PREFIX) && image.topic_by_name(&topic.name).is_none() {
+        let what = format!("names that begin with {SIDE_PREFIX} are reserved: choose another");
+        return Err(MetadataError::InvalidTopic(what));
     }
     if image.topic_by_name(&topic.name).is_some() {
         return Err(MetadataError::TopicExists(topic.name.clone()));

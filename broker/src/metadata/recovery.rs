@@ -205,7 +205,9 @@ impl Image {
     /// The name and the fate of every partition but the audit logs.
     #[must_use]
     pub fn fates(&self, recovering: &Recovering) -> Vec<(String, Fate)> {
-        let topics = self.topics().filter(|topic| !topic.is_audit_log());
+        let topics = self
+            .topics_and_sides()
+            .filter(|topic| !topic.is_audit_log());
         let partitions = topics.flat_map(|topic| topic.records());
         let fate = |tp: TopicPartition, state: &PartitionState| {
             let fate = recovering.fate(tp, state);
@@ -251,7 +253,7 @@ impl Image {
             recovering.survivors.len(),
             "every survivor is registered"
         );
-        for topic in self.topics() {
+        for topic in self.topics_and_sides() {
             let partitions = topic.records().map(|(tp, state)| {
                 let assigned = recovering.assign(topic, tp, state);
                 let mut state = recovered_record(state, assigned, recovering.steps(EPOCH_CHOICES));

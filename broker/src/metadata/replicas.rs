@@ -50,8 +50,6 @@ pub struct PartitionState {
     pub unclean_since: Option<LeaderEpoch>,
     /// The key hashes of the partition, for topics that split and merge. Reserved.
     pub keys: Option<KeyRange>,
-    /// Whether a second log shares this record. Reserved.
-    pub has_side_log: bool,
 }
 
 /// What a record remembers while its partition moves.
@@ -232,7 +230,6 @@ impl PartitionState {
             min_isr: 1,
             unclean_since: None,
             keys: None,
-            has_side_log: false,
         }
     }
 

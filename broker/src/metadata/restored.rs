@@ -41,7 +41,7 @@ impl Image {
         image.recovery = None;
         image.moving = rpds::RedBlackTreeSetSync::default();
         image.duties = rpds::RedBlackTreeMapSync::default();
-        for topic in self.topics() {
+        for topic in self.topics_and_sides() {
             match restoring.topics.contains(&topic.id) {
                 true => image.put_topic(restored_topic(topic, restoring)),
                 false => image.remove_topic(topic, self.index),

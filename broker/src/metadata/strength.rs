@@ -9,7 +9,7 @@ use api::audit::AUDIT_TOPIC;
 use storage::Durability;
 
 use super::configs::check::trimmed;
-use super::{BrokerState, Image, TopicSettings, TopicState};
+use super::{BrokerState, Image, TopicSettings, TopicState, partner_id};
 use crate::config::BrokerConfig;
 
 /// The topic config that keeps a chosen replication factor. It is not in the catalogue, so clients never see it.
@@ -48,6 +48,8 @@ impl TopicState {
 impl Image {
     /// `min.insync.replicas` of a topic, before the number of replicas caps it.
     pub(super) fn min_isr_of(&self, topic: &TopicState) -> u16 {
+        let beside = || self.topic(partner_id(topic.id)).filter(|_| topic.is_side());
+        let topic = beside().map_or(topic, AsRef::as_ref);
         let of_cluster = || self.broker_configs(None)?.get(MIN_ISR_KEY);
         let text = topic.configs.get(MIN_ISR_KEY).or_else(of_cluster);
         let number = text.and_then(|text| trimmed(text).parse::<u32>().ok());

@@ -10,7 +10,7 @@ use api::metadata::{MetadataView, PartitionView, TopicFilter, TopicKey, TopicVie
 use api::replication::{NodeView, ReplicationView, WeakPartition, Weakness};
 use model::ids::PartitionId;
 
-use super::{Image, PartitionState, TopicState, names};
+use super::{Image, PartitionState, SIDE_PREFIX, TopicState, names};
 use crate::config::BrokerConfig;
 
 /// Answers a metadata request from an image.
@@ -76,7 +76,7 @@ pub fn replication_view(image: &Image) -> ReplicationView {
     });
     let mut all = ReplicationView {
         nodes: nodes.collect(),
-        partitions: image.partition_count(),
+        partitions: image.visible_partition_count(),
         moves: image.moves(),
         ..ReplicationView::default()
     };
@@ -115,9 +115,37 @@ pub fn replication_view(image: &Image) -> ReplicationView {
             }));
         }
     }
-    all.weak
-        .sort_by_key(|one| (one.weakness, names::is_internal(&one.topic)));
+    add_sides(image, &mut all);
+    all.weak.sort_by_key(|one| {
+        let is_side = one.topic.starts_with(SIDE_PREFIX);
+        (one.weakness, is_side, names::is_internal(&one.topic))
+    });
     all
+}
+
+/// Adds what an operator must know of side partitions, and cannot tell from the partitions beside them.
+fn add_sides(image: &Image, all: &mut ReplicationView) {
+    for topic in image.topics_and_sides().filter(|topic| topic.is_side()) {
+        for (tp, state) in topic.records() {
+            let Some(beside) = image.beside(tp).and_then(|tp| image.partition(tp)) else {
+                continue;
+            };
+            // A drained broker is not empty while a side log has yet to leave it.
+            for node in &mut all.nodes {
+                let has = |one: &PartitionState| one.replicas.contains(&node.endpoint.id);
+                node.replicas += u64::from(has(state) && !has(beside));
+            }
+            // Each log without a leader may need an election of its own.
+            let news = weakness(state)
+                .filter(|found| *found == Weakness::Offline || Some(*found) != weakness(beside));
+            all.weak.extend(news.map(|weakness| WeakPartition {
+                weakness,
+                topic: topic.name.clone(),
+                view: partition_view(image, tp.partition, state),
+                holed: state.holed.clone(),
+            }));
+        }
+    }
 }
 
 fn weakness(state: &PartitionState) -> Option<Weakness> {

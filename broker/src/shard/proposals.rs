@@ -53,6 +53,8 @@ pub(super) enum Pending {
     AclsDeleted(Origin, Vec<Vec<Acl>>),
     /// No request waits: the notary repeats a proposal that is lost.
     AuditHead,
+    /// No request waits: whoever misses the side topic of this topic asks again.
+    SideTopic(TopicId),
     Quotas(Origin, Vec<Planned<()>>),
     Users(Origin, Vec<Planned<()>>),
     Mirror(Origin),
@@ -93,6 +95,10 @@ impl Proposals {
     pub(super) fn next_id(&mut self) -> u64 {
         self.next += 1;
         self.next - 1
+    }
+
+    pub(super) fn waiting(&self) -> impl Iterator<Item = &Pending> {
+        self.pending.values().map(|(pending, _)| pending)
     }
 }
 
@@ -255,6 +261,7 @@ impl Shard {
             | Pending::Duty(_)
             | Pending::Invitation(_)
             | Pending::AclsDeleted(..)
+            | Pending::SideTopic(_)
             | Pending::AuditHead => 1,
             Pending::Electing(_, Electing::Preferred(outcomes)) => outcomes.len(),
             Pending::Electing(..) => 1,
@@ -326,7 +333,7 @@ impl Shard {
                 self.reply(to, ClusterReply::Reassigned(Ok(results(planned, outcome))))
             }
             Pending::Duty(origin) => self.reply(origin, ClusterReply::DutySet(outcome())),
-            Pending::AuditHead => {}
+            Pending::AuditHead | Pending::SideTopic(_) => {}
             Pending::Level(origin) => self.reply(origin, ClusterReply::LevelRaised(outcome())),
             Pending::Mirror(origin) => self.reply(origin, ClusterReply::Mirrored(outcome())),
             Pending::Quorum(origin) => self.reply(origin, ClusterReply::Quorum(failed(outcome()))),

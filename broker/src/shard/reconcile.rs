@@ -146,7 +146,7 @@ impl Shard {
         self.store
             .limit_compaction(compaction_rate(&image, &self.config.broker));
         self.configure_healing(now);
-        for topic in image.topics() {
+        for topic in image.topics_and_sides() {
             self.sync_topic(now, topic);
         }
     }

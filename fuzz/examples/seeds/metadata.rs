@@ -59,6 +59,7 @@ fn commands() -> Vec<(&'static str, MetadataCommand)> {
         ),
         ("alter-configs", MetadataCommand::AlterConfigs(vec![change])),
         ("allocate", MetadataCommand::AllocateProducerIds(broker)),
+        ("side-topic", MetadataCommand::MakeSideTopic(id)),
         ("delete-topics", MetadataCommand::DeleteTopics(vec![id])),
         (
             "create-owned",

@@ -94,7 +94,9 @@ impl Step {
             "no other running broker takes replicas",
         )?;
         let mut replicas = image.replicas_on(broker);
-        let staying = replicas.find(|(_, state)| !state.removing.contains(&broker));
+        // A side partition leaves after its partition.
+        let staying = replicas
+            .find(|(tp, state)| !state.removing.contains(&broker) && image.beside(*tp).is_none());
         staying.map_or(Ok(()), |(tp, _)| {
             Err(MetadataError::InvalidRequest(format!(
                 "broker {broker} has replicas that no move takes away, such as {}; `rapidmq cluster decommission {broker}` moves them",

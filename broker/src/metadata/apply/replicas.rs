@@ -156,7 +156,7 @@ impl Step {
         );
         let damage: BTreeSet<_> = new.damage.iter().copied().collect();
         let before = self.image.clone();
-        for topic in before.topics() {
+        for topic in before.topics_and_sides() {
             let is_all_lossy = new.is_all_lossy || loses_memory(&before, topic, old, new);
             // A broker must be able to write its audit log, or it would refuse the command that repairs it.
             let is_gone = has_lost_disk(old, new) && !topic.is_audit_log();
@@ -359,7 +359,14 @@ impl Step {
 
     fn settled(&self, tp: TopicPartition, mut state: PartitionState) -> PartitionState {
         let settle = |state: &mut PartitionState| {
-            if let Some(topic) = self.image.topic(tp.topic) {
+            // A small side log is in sync on a new replica long before its partition, and must not depend on it yet.
+            if let Some(beside) = self
+                .image
+                .beside(tp)
+                .and_then(|tp| self.image.partition(tp))
+            {
+                state.set_min_isr(beside.min_isr);
+            } else if let Some(topic) = self.image.topic(tp.topic) {
                 state.set_min_isr(self.image.min_isr_of(topic));
             }
             state.settle(|broker| self.image.fitness(broker, tp));

@@ -92,6 +92,10 @@ const RELEASE_TOPICS: RecordKind = RecordKind {
     kind: 58,
     version: 1,
 };
+const MAKE_SIDE_TOPIC: RecordKind = RecordKind {
+    kind: 48,
+    version: 1,
+};
 
 /// Encodes a command.
 ///
@@ -150,6 +154,7 @@ pub fn decode_command(bytes: &[u8]) -> Result<Option<MetadataCommand>, DecodeErr
         ADOPT_TOPIC => MetadataCommand::AdoptTopic(Box::new(take_spec(body)?), body.u32()?),
         RAISE_EPOCH => MetadataCommand::RaiseEpoch(take_topic_id(body)?, take_epoch(body)?),
         RELEASE_TOPICS => MetadataCommand::ReleaseTopics(take_list(body, 16, take_topic_id)?),
+        MAKE_SIDE_TOPIC => MetadataCommand::MakeSideTopic(take_topic_id(body)?),
         RAISE_LEVEL => MetadataCommand::RaiseLevel(body.u16()?),
         REHEARSE => MetadataCommand::Rehearse,
         FOUND | INVITE | ADMIT | STATE_HASH => membership::take_command(record.kind, body)?.into(),
@@ -182,6 +187,9 @@ fn put_command(out: &mut Writer, command: &MetadataCommand) {
         MetadataCommand::Membership(command) => membership::put_command(out, command),
         MetadataCommand::RaiseLevel(level) => out.record(RAISE_LEVEL, |out| _ = out.u16(*level)),
         MetadataCommand::Rehearse => out.record(REHEARSE, |_| {}),
+        MetadataCommand::MakeSideTopic(id) => {
+            out.record(MAKE_SIDE_TOPIC, |out| put_topic_id(out, id))
+        }
         MetadataCommand::Replica(command) => replicas::put_command(out, command),
         MetadataCommand::CreateTopics(specs) => {
             out.record(CREATE_TOPICS, |out| put_list(out, specs, put_spec));

@@ -370,7 +370,8 @@ pub(super) fn put_records(out: &mut Writer, image: &Image) -> u64 {
             put_optional(out, state.keys, |out, keys| {
                 out.u32(keys.first).u32(keys.last)
             });
-            out.flag(state.has_side_log);
+            // A reserved flag, which no build has set.
+            out.flag(false);
         });
         records += 1;
     }
@@ -448,9 +449,9 @@ pub(super) fn take_partition_record(
                 last: from.u32()?,
             })
         })?,
-        has_side_log: from.flag()?,
         ..image.partition(tp).ok_or_else(refused)?.clone()
     };
+    let _reserved = from.flag()?;
     if !state.is_consistent() {
         return Err(refused());
     }

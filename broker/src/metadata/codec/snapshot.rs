@@ -84,7 +84,7 @@ pub fn encode_image(image: &Image) -> Bytes {
     );
     debug_assert_eq!(
         image
-            .topics()
+            .topics_and_sides()
             .map(|topic| topic.partitions.len() as u64)
             .sum::<u64>(),
         image.partitions,
@@ -393,8 +393,9 @@ fn check_topic(image: &Image, topic: &TopicState) -> Result<(), DecodeError> {
         && !topic.id.is_none()
         && image.topic(topic.id).is_none()
         && !image.is_deleted(topic.id)
-        && image.colliding_topic(&topic.name).is_none()
-        && image.topic_count() < limits::TOPICS_MAX
+        && (topic.is_side()
+            || image.colliding_topic(&topic.name).is_none()
+                && image.topic_count() < limits::TOPICS_MAX)
         && partitions <= PARTITIONS_MAX
         && check_assignment(&assignment).is_ok()
         && topic.partitions.iter().all(PartitionState::is_consistent);

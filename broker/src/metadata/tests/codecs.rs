@@ -84,6 +84,7 @@ fn mirror_commands_and_their_images_read_back() {
             model::offset::LeaderEpoch::new(i32::MAX.cast_unsigned()),
         ),
         MetadataCommand::ReleaseTopics(vec![id(9)]),
+        MetadataCommand::MakeSideTopic(id(9)),
     ] {
         drop(world.apply(&command));
         assert_eq!(

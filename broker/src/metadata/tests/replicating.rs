@@ -5,6 +5,7 @@ mod levels;
 mod moving;
 mod plans;
 pub(crate) mod recovering;
+mod sides;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -113,7 +114,7 @@ impl World {
 
     fn check_snapshot(&self) {
         let read = decode_image(&encode_image(&self.image)).unwrap();
-        assert!(read.topics().eq(self.image.topics()));
+        assert!(read.topics_and_sides().eq(self.image.topics_and_sides()));
         assert!(read.registrations().eq(self.image.registrations()));
         assert_eq!(
             (read.moves(), &read.duties),
