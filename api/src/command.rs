@@ -11,8 +11,8 @@ use crate::error::{GroupError, MetadataError, PartitionError, TransactionError};
 use crate::metadata::TopicKey;
 use crate::{
     AclCommand, AuditCommand, ClusterCommand, ConfigCommand, CoordinatorCommand, GroupCommand,
-    LoginCommand, PartitionCommand, ProducerCommand, QuotaCommand, Reply, SurveyCommand,
-    TopicCommand, TransactionCommand,
+    LoginCommand, PartitionCommand, ProducerCommand, QueueCommand, QuotaCommand, Reply,
+    SurveyCommand, TopicCommand, TransactionCommand,
 };
 
 /// Any command. Each family has its own replies and errors.
@@ -44,6 +44,8 @@ pub enum Command {
     Acl(AclCommand),
     /// About the audit log.
     Audit(AuditCommand),
+    /// For the queues of one partition.
+    Queue(QueueCommand),
 }
 
 /// Where a command must be carried out.
@@ -88,6 +90,7 @@ impl Command {
             Self::Login(command) => command.refused(&metadata).into(),
             Self::Acl(command) => command.refused(&metadata).into(),
             Self::Audit(command) => command.refused().into(),
+            Self::Queue(command) => command.refused(partition.into())?.into(),
         })
     }
 
@@ -98,6 +101,7 @@ impl Command {
             Self::Acl(_) => Route::Here,
             Self::Audit(command) => command.route(),
             Self::Partition(command) => command.route(),
+            Self::Queue(command) => command.route(),
             Self::Group(command) => Route::Group(command.group()),
             Self::Coordinator(command) => command.route(),
             Self::Transaction(command) => Route::Transaction(command.id()),
@@ -124,4 +128,5 @@ pub(crate) use families;
 
 families!(Command: Partition(PartitionCommand), Topic(TopicCommand), Cluster(ClusterCommand), Config(ConfigCommand), Group(GroupCommand),
     Coordinator(CoordinatorCommand), Transaction(TransactionCommand), Producer(ProducerCommand),
-    Survey(SurveyCommand), Quota(QuotaCommand), Login(LoginCommand), Acl(AclCommand), Audit(AuditCommand));
+    Survey(SurveyCommand), Quota(QuotaCommand), Login(LoginCommand), Acl(AclCommand), Audit(AuditCommand),
+    Queue(QueueCommand));

@@ -4,7 +4,7 @@
 //! occurrence.
 //! Never: changes the meaning of a code from release to release.
 //! Invariants: codes are unique. 1xxx is about the request, 2xxx topics and metadata, 3xxx records,
-//! 4xxx groups, 5xxx storage, 6xxx access, 7xxx operations.
+//! 4xxx groups, 5xxx storage, 6xxx access, 7xxx operations, 8xxx queues, delays and schemas.
 //! Source: docs/design/gateway.md#http, RFC 9457, docs/design/interface.md#errors.
 
 mod errors;
@@ -346,6 +346,26 @@ problems! {
     PEER_SILENT = "RMQ-7084" 503 "another broker does not answer",
         "it is down, cut off or overloaded, or it runs without an HTTP port",
         "look at `rapidmq cluster status`, and try again";
+    /// The state of a partition's queues is not in memory yet.
+    QUEUE_LOADING = "RMQ-8001" 503 "the queues are being loaded",
+        "the partition got its first queue or a new leader a moment ago",
+        "try again in a moment";
+    /// The group has no queue there.
+    UNKNOWN_QUEUE = "RMQ-8002" 404 "there is no such queue",
+        "no worker of this group has asked for records of the topic, or the queue was deleted",
+        "`rapidmq queue list` shows the queues";
+    /// A receipt is out of date.
+    NOT_HELD = "RMQ-8003" 409 "the worker does not hold the record",
+        "its lock has ended, the partition has a new leader, or the record was settled before",
+        "take records again; ask for a longer lock, or renew it, if the work takes long";
+    /// A queue command contradicts itself or a config.
+    QUEUE_REFUSED = "RMQ-8004" 400 "the queue does not take this",
+        "the request contradicts itself, or a config of the group",
+        "correct what the detail names";
+    /// The outcome of a change of a queue is unknown.
+    QUEUE_UNCONFIRMED = "RMQ-8005" 503 "the change of the queue was not confirmed",
+        "its state could not be stored on enough replicas; the change may still take effect",
+        "look at `rapidmq cluster status`; records that were not settled are delivered again";
 }
 
 /// One occurrence of a problem.

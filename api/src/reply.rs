@@ -8,7 +8,8 @@
 
 use crate::{
     AclReply, AuditReply, ClusterReply, ConfigReply, CoordinatorReply, GroupReply, LoginReply,
-    PartitionReply, ProducerReply, QuotaReply, SurveyReply, TopicReply, TransactionReply,
+    PartitionReply, ProducerReply, QueueReply, QuotaReply, SurveyReply, TopicReply,
+    TransactionReply,
 };
 
 /// Any reply.
@@ -40,8 +41,11 @@ pub enum Reply {
     Acl(AclReply),
     /// About the audit log.
     Audit(AuditReply),
+    /// From the queues of one partition.
+    Queue(QueueReply),
 }
 
 crate::command::families!(Reply: Partition(PartitionReply), Topic(TopicReply), Cluster(ClusterReply), Config(ConfigReply), Group(GroupReply),
     Coordinator(CoordinatorReply), Transaction(TransactionReply), Producer(ProducerReply),
-    Survey(SurveyReply), Quota(QuotaReply), Login(LoginReply), Acl(AclReply), Audit(AuditReply));
+    Survey(SurveyReply), Quota(QuotaReply), Login(LoginReply), Acl(AclReply), Audit(AuditReply),
+    Queue(QueueReply));

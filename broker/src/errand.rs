@@ -7,10 +7,13 @@
 
 mod field;
 mod layouts;
+mod queues;
 #[cfg(test)]
 mod tests;
 
-use api::{Command, GroupCommand, PartitionCommand, Reply, SurveyCommand, TransactionCommand};
+use api::{
+    Command, GroupCommand, PartitionCommand, QueueCommand, Reply, SurveyCommand, TransactionCommand,
+};
 use bytes::Bytes;
 use model::ids::MetaIndex;
 use model::offset::LeaderEpoch;
@@ -53,6 +56,9 @@ pub fn can_travel(command: &Command) -> bool {
     match command {
         Command::Partition(Partition::Append(append)) => !append.info.is_transactional,
         Command::Group(Group::Commit(commit)) => commit.transaction.is_none(),
+        Command::Queue(command) => {
+            !matches!(command, QueueCommand::Disconnect(_) | QueueCommand::Topics)
+        }
         Command::Partition(
             Partition::Fetch(_)
             | Partition::CancelFetch { .. }
@@ -84,6 +90,9 @@ pub fn duplicate(command: &Command) -> Option<Command> {
     if let Command::Partition(PartitionCommand::Fetch(fetch)) = command {
         // Its instant does not travel.
         return Some(PartitionCommand::Fetch(fetch.clone()).into());
+    }
+    if let Command::Queue(command) = command {
+        return Some(command.clone().into());
     }
     let mut out = Writer::new();
     command.put(out.u8(VERSION));

@@ -2,7 +2,7 @@
 //!
 //! Owns: dispatch of inputs and the order of outputs.
 //! Never: looks inside a batch beyond what `BatchInfo` says (except the deep checks of docs/design/kafka.md#validation).
-//! Invariants: every command gets exactly one reply (except `CancelFetch`).
+//! Invariants: every command gets exactly one reply (except cancellations).
 //! Source: docs/design/runtime.md#contracts.
 
 mod admin;
@@ -39,6 +39,7 @@ mod producer_ids;
 mod proposals;
 mod pulls;
 mod push;
+mod queues;
 mod quotas;
 mod reconcile;
 mod relay;
@@ -393,6 +394,7 @@ impl Shard {
             Command::Transaction(command) => {
                 self.handle_transaction_command(now, origin, command);
             }
+            Command::Queue(command) => self.handle_queue_command(now, origin, command),
             Command::Acl(command) => self.handle_acl_command(now, origin, command),
             Command::Audit(command) => self.handle_audit_command(now, origin, command),
             Command::Survey(command) => self.handle_survey_command(now, origin, command),

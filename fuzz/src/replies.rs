@@ -76,6 +76,7 @@ pub(crate) fn reply_to(command: &Command, prng: &mut Prng) -> Option<Reply> {
         Command::Acl(command) => acl_reply(command, fails).into(),
         // No Kafka request asks for one.
         Command::Audit(command) => command.refused().into(),
+        Command::Queue(command) => command.refused(PartitionError::NotLeader.into())?.into(),
         Command::Survey(command) => command.refused(GroupError::NotAvailable).into(),
         Command::Producer(ProducerCommand::InitId) => {
             let identity = (ProducerId::new(1_000), ProducerEpoch::new(0));

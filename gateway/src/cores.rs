@@ -201,8 +201,12 @@ impl Link {
     }
 }
 
-/// The command that cancels a parked fetch.
+/// The command that cancels a parked fetch, or a wait for work.
 fn call_back(command: &Command, ticket: Ticket) -> Option<Command> {
+    if let Command::Queue(api::QueueCommand::AwaitWork { queue, .. }) = command {
+        let queue = queue.clone();
+        return Some(api::QueueCommand::CancelWait { queue, ticket }.into());
+    }
     let Command::Partition(PartitionCommand::Fetch(fetch)) = command else {
         return None;
     };

@@ -245,6 +245,34 @@ const _: () = assert!(JOURNAL_APPEND_BYTES_MAX < TAIL_FLUSH_BYTES);
 const _: () = assert!(TAIL_FLUSH_BYTES.is_multiple_of(BLOCK_BYTES));
 const _: () = assert!(BATCH_BYTES_MAX as usize <= DECOMPRESSED_BYTES_MAX);
 
+/// Queues (ADR-0051).
+pub mod queue {
+    /// Queues of one partition. New records look at each that has waiters.
+    pub const QUEUES_MAX: usize = 10_000;
+    /// Runs of one queue at which it takes no new records: about 1.5 MiB.
+    pub const RUNS_MAX: usize = 16_384;
+    /// The same for all queues of a core: about 64 MiB.
+    pub const CORE_RUNS_MAX: usize = 700_000;
+    /// The largest `share.partition.max.record.locks`.
+    pub const LOCKS_MAX: u32 = 100_000;
+    /// The longest lock, ms: a working day.
+    pub const LOCK_MS_MAX: u32 = 12 * 3_600_000;
+    /// Ranges or offsets in one command: one for each lock.
+    pub const RANGES_MAX: usize = LOCKS_MAX as usize;
+    /// Dead letters that wait in one queue before it takes no new records.
+    pub const DEAD_LETTERS_MAX: u64 = 1_000;
+    /// Batches of dead letters that one core has on their way.
+    pub const ERRANDS_MAX: usize = 64;
+    /// Commands that wait in the queues of one partition, for work, a read or a write.
+    pub const WAITERS_MAX: usize = 16_384;
+    /// Bytes of a worker's reason for a rejection, and of its client name. Both stay in memory until the dead letter is durable.
+    pub const WHY_BYTES_MAX: usize = 512;
+    /// Bytes of a group id or a member id.
+    pub const NAME_BYTES_MAX: usize = 1_024;
+    /// Bytes of one hand-out, unless its first batch is larger. It fits an answer to another broker.
+    pub const HAND_OUT_BYTES_MAX: usize = 8 << 20;
+}
+
 /// Mirrors of other clusters (ADR-0031).
 pub mod mirror {
     use std::time::Duration;

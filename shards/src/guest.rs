@@ -114,7 +114,7 @@ impl Submit for Guest {
         let is_call_back = matches!(
             command,
             Command::Partition(PartitionCommand::CancelFetch { .. })
-        );
+        ) || matches!(&command, Command::Queue(command) if !command.has_reply());
         match link.commands.push((origin, principal, command)) {
             Ok(()) => {
                 link.unanswered += usize::from(!is_call_back);

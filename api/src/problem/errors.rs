@@ -16,6 +16,7 @@ use super::{
 use crate::error::{
     AppendError, DeleteRecordsError, GroupError, MetadataError, PartitionError, ReadError,
 };
+use crate::queue::QueueError;
 
 impl From<&MetadataError> for &'static Kind {
     fn from(error: &MetadataError) -> Self {
@@ -145,6 +146,20 @@ impl From<&GroupError> for &'static Kind {
     }
 }
 
+impl From<&QueueError> for &'static Kind {
+    fn from(error: &QueueError) -> Self {
+        match error {
+            QueueError::Partition(error) => error.into(),
+            QueueError::Loading => super::QUEUE_LOADING,
+            QueueError::UnknownQueue => super::UNKNOWN_QUEUE,
+            QueueError::NotHeld(_) => super::NOT_HELD,
+            QueueError::Invalid(_) => super::QUEUE_REFUSED,
+            QueueError::LimitReached(_) => LIMIT_REACHED,
+            QueueError::Unconfirmed(_) => super::QUEUE_UNCONFIRMED,
+        }
+    }
+}
+
 macro_rules! problems_of {
     ($($error:ident),+) => {
         $(impl From<$error> for Problem {
@@ -161,5 +176,6 @@ problems_of!(
     AppendError,
     ReadError,
     DeleteRecordsError,
-    GroupError
+    GroupError,
+    QueueError
 );

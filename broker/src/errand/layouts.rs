@@ -215,6 +215,6 @@ enums! {
         0 Loading, 1 NotCoordinator, 2 NotAvailable, 3 InvalidTimeout, 4 InvalidId, 5 UnknownId, 6 OtherProducer,
         7 Fenced, 8 Ending, 9 InvalidState, 10 NotMember, 11 TooMany; Self::Denied(_) => NO_LAYOUT
     }
-    Command { 0 Partition(one), 1 Group(one), 2 Transaction(one), 3 Survey(one); _ => NO_LAYOUT }
-    Reply { 0 Partition(one), 1 Group(one), 2 Transaction(one), 3 Survey(one); _ => NO_LAYOUT }
+    Command { 0 Partition(one), 1 Group(one), 2 Transaction(one), 3 Survey(one), 4 Queue(one); _ => NO_LAYOUT }
+    Reply { 0 Partition(one), 1 Group(one), 2 Transaction(one), 3 Survey(one), 4 Queue(one); _ => NO_LAYOUT }
 }

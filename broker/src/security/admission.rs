@@ -282,6 +282,9 @@ impl State {
                 (&append.topic, Operation::Write)
             }
             Command::Partition(PartitionCommand::Fetch(fetch)) => (&fetch.topic, Operation::Read),
+            Command::Queue(api::QueueCommand::Acquire(acquire)) => {
+                (&acquire.queue.topic, Operation::Read)
+            }
             _ => return Ok(()),
         };
         let crowded = self.outbox.is_crowded().then_some(AuditError::Unavailable);

@@ -8,6 +8,7 @@
 
 mod cluster;
 mod groups;
+mod queues;
 mod records;
 mod topics;
 
@@ -20,7 +21,8 @@ use api::metadata::{ConfigChange, ConfigResource};
 use api::replication::ElectionError;
 use api::{
     AclReply, ClusterReply, Command, ConfigCommand, ConfigReply, GroupReply, LoginCommand,
-    LoginReply, PartitionCommand, PartitionReply, QuotaReply, Reply, TopicCommand, TopicReply,
+    LoginReply, PartitionCommand, PartitionReply, QueueCommand, QuotaReply, Reply, TopicCommand,
+    TopicReply,
 };
 
 use super::Verdict;
@@ -53,12 +55,13 @@ pub(super) enum Refusal {
 }
 
 /// Whether a command needs no login: the steps of a login, and the cancellation of a connection's
-/// own fetch.
+/// own fetch, wait or locks.
 pub(super) const fn is_open(command: &Command) -> bool {
     matches!(
         command,
         Command::Login(LoginCommand::Step { .. })
             | Command::Partition(PartitionCommand::CancelFetch { .. })
+            | Command::Queue(QueueCommand::CancelWait { .. } | QueueCommand::Disconnect(_))
     )
 }
 
@@ -81,6 +84,7 @@ pub(super) fn rule(judge: &mut Judge<'_>, command: &mut Command) -> Ruling {
         Command::Quota(command) => cluster::quota(judge, command),
         Command::Login(command) => cluster::login(judge, command),
         Command::Acl(command) => cluster::acl(judge, command),
+        Command::Queue(command) => queues::queue(judge, command),
         Command::Audit(_) => broker_only(judge),
     }
 }
@@ -99,6 +103,7 @@ pub(super) fn frees_space(command: &Command) -> bool {
         command,
         Command::Topic(TopicCommand::Delete { .. })
             | Command::Partition(PartitionCommand::DeleteRecords(_))
+            | Command::Queue(QueueCommand::Delete(_))
     ) || matches!(command, Command::Topic(TopicCommand::Charged { command, .. }) if matches!(**command, TopicCommand::Delete { .. }))
         || matches!(command, Command::Config(ConfigCommand::Alter { changes, .. }) if changes.iter().all(is_retention))
 }
@@ -143,6 +148,7 @@ pub(super) fn failures(reply: &Reply) -> Vec<Option<String>> {
         Reply::Cluster(ClusterReply::Invited(result)) => vec![why(result)],
         Reply::Group(GroupReply::Deleted(result)) => vec![why(result)],
         Reply::Group(GroupReply::OffsetsDeleted(result)) => vec![why(result)],
+        Reply::Queue(reply) => vec![reply.error().map(ToString::to_string)],
         _ => Vec::new(),
     }
 }

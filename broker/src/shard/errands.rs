@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use api::transaction::Identity;
 use api::{
-    AuditReply, Caller, Command, Origin, PartitionCommand, QuotaReply, Reply, Route, Ticket,
+    AuditReply, Caller, Command, Origin, PartitionCommand, QueueCommand, QuotaReply, Reply, Route,
+    Ticket,
 };
 use bytes::Bytes;
 use model::ids::{MetaIndex, TopicPartition};
@@ -220,7 +221,12 @@ impl Shard {
                 let wait = Duration::from_millis(errand.wait_ms.into()).min(WAIT_MAX);
                 fetch.wait_until = Some(now.instant.after(wait));
             }
-            Command::Partition(PartitionCommand::CancelFetch { ticket, .. }) => {
+            Command::Queue(QueueCommand::AwaitWork { until, .. }) => {
+                let wait = Duration::from_millis(errand.wait_ms.into()).min(WAIT_MAX);
+                *until = now.instant.after(wait);
+            }
+            Command::Partition(PartitionCommand::CancelFetch { ticket, .. })
+            | Command::Queue(QueueCommand::CancelWait { ticket, .. }) => {
                 if let Some(own) = self
                     .errands
                     .served
@@ -325,6 +331,9 @@ impl Shard {
 
 /// How long a command waits for records from now on.
 pub(super) fn wait_of(now: Now, command: &Command) -> Duration {
+    if let Command::Queue(QueueCommand::AwaitWork { until, .. }) = command {
+        return until.since(now.instant);
+    }
     let Command::Partition(PartitionCommand::Fetch(fetch)) = command else {
         return Duration::ZERO;
     };

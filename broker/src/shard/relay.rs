@@ -1,7 +1,7 @@
 //! Commands of the gateway in a cluster: they follow the leader of their partition.
 //!
 //! Owns: the attempts at a guest's command, and the pauses between them.
-//! Never: relays for a Kafka client, which finds leaders itself; authorizes, which the guard has done.
+//! Never: relays for a Kafka client, which finds leaders itself, except an operator's queue commands; authorizes, which the guard has done.
 //! Invariants: a guest gets one reply; an append that may be in a log is never sent again.
 //! Source: docs/design/failover.md#the-gateway, ADR-0041.
 
@@ -12,8 +12,10 @@ use api::error::{
     AppendError, Class, DeleteRecordsError, GroupError, MetadataError, PartitionError, ReadError,
     TransactionError,
 };
+use api::queue::QueueError;
 use api::{
-    Command, GroupReply, Origin, PartitionCommand, PartitionReply, Reply, SurveyCommand, Ticket,
+    Command, GroupReply, Origin, PartitionCommand, PartitionReply, QueueCommand, QueueReply, Reply,
+    SurveyCommand, Ticket,
 };
 use model::ids::BrokerId;
 use model::offset::LeaderEpoch;
@@ -62,7 +64,16 @@ impl Shard {
     /// Takes a command for which [`Self::is_relayed`] holds.
     #[cold]
     pub(super) fn relay(&mut self, now: Now, origin: Origin, command: Command) {
-        debug_assert!(origin.caller.is_guest(), "an errand is never passed on");
+        debug_assert!(!origin.caller.is_broker(), "an errand is never passed on");
+        if let Command::Queue(QueueCommand::CancelWait { queue, ticket }) = command {
+            let cancel = |ticket| QueueCommand::CancelWait {
+                queue: queue.clone(),
+                ticket,
+            };
+            // A wait from before the first invitation is parked under the guest's own name.
+            self.serve_queue_command(now, origin, cancel(ticket));
+            return self.cancel_relay(now, Origin { ticket, ..origin }, |own| cancel(own).into());
+        }
         if let Command::Partition(PartitionCommand::CancelFetch {
             topic,
             partition,
@@ -200,6 +211,11 @@ impl Shard {
             Answer::Reply(_) | Answer::Unknown if is_append(&relay.command) => {
                 self.reply(origin, PartitionReply::Appended(Err(AppendError::TimedOut)));
             }
+            // A second try would find the locks gone, and report a failure for what may have succeeded.
+            Answer::Unknown if matches!(relay.command, Command::Queue(QueueCommand::Settle(_))) => {
+                let silent = QueueError::Unconfirmed("the leader did not answer".to_owned());
+                self.reply(origin, QueueReply::Settled(Err(silent)));
+            }
             Answer::Reply(_) | Answer::Unknown | Answer::Declined => self.pause(now, origin, relay),
         }
     }
@@ -211,6 +227,9 @@ impl Shard {
         relay.until = now.instant;
         if let Command::Partition(PartitionCommand::Fetch(fetch)) = &mut relay.command {
             fetch.wait_until = None;
+        }
+        if let Command::Queue(QueueCommand::AwaitWork { until, .. }) = &mut relay.command {
+            *until = now.instant;
         }
         match *attempt {
             Attempt::Paused(_) => {}
@@ -292,6 +311,9 @@ fn is_leaderless(reply: &Reply) -> bool {
             | GroupReply::Deleted(Err(error))
             | GroupReply::OffsetsDeleted(Err(error)),
         ) => is_moving(error),
+        Reply::Queue(reply) => reply
+            .error()
+            .is_some_and(|error| *error == QueueError::Loading || error.class() == Class::Refresh),
         _ => false,
     }
 }

@@ -2,11 +2,12 @@
 //!
 //! Owns: the table.
 //! Never: resolves values.
-//! Invariants: sorted by name; names, types, defaults and bounds as in Apache Kafka 4.4. Unset keys
+//! Invariants: sorted by name; names, types, defaults and bounds as in Apache Kafka 4.4, but queues allow more. Unset keys
 //! use the broker's value.
 //! Source: docs/design/kafka.md#newer-protocols; KIP-848, KIP-932, KIP-1071.
 
 use api::metadata::ConfigType::{Boolean, Int, List, String};
+use model::limits::queue::{LOCK_MS_MAX, LOCKS_MAX};
 
 use super::check::Check;
 use super::{KeyDef, Synonym};
@@ -14,6 +15,9 @@ use super::{KeyDef, Synonym};
 const HEARTBEAT_MS: Check = Check::Range(5_000, 15_000);
 const SESSION_MS: Check = Check::Range(45_000, 60_000);
 const ASSIGNMENT_MS: Check = Check::Range(0, 15_000);
+pub(super) const DELIVERIES: Check = Check::Range(2, 1_000);
+pub(super) const LOCKS: Check = Check::Range(100, LOCKS_MAX as i64);
+pub(super) const LOCK_MS: Check = Check::Range(1_000, LOCK_MS_MAX as i64);
 
 /// The table, in name order.
 pub const KEYS: &[KeyDef] = &[
@@ -26,28 +30,33 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::topic("consumer.session.timeout.ms", Int, "45000", "Silence after which a member of a consumer group (KIP-848) is gone, milliseconds.")
         .checked(SESSION_MS)
         .defaults_from(&[Synonym::same("group.consumer.session.timeout.ms")]),
-    KeyDef::topic("errors.deadletterqueue.copy.record.enable", Boolean, "false", "Whether a record that a share group gives up is copied whole. Without effect until there are share groups.").stored(),
-    KeyDef::topic("errors.deadletterqueue.topic.name", String, "", "Topic for records that a share group gives up. Without effect until there are share groups.").stored(),
+    KeyDef::topic("errors.deadletterqueue.copy.record.enable", Boolean, "false", "Whether a dead letter has the key, the value and the headers of its record. Otherwise it only says where the record is."),
+    KeyDef::topic("errors.deadletterqueue.topic.name", String, "", "Topic for the records that a share group gives up; empty for none."),
+    KeyDef::topic("rapidmq.expired.deadletter", Boolean, "false", "Whether expired records go to the dead-letter topic of a share group too."),
+    KeyDef::topic("rapidmq.retry.backoff.max.ms", Int, "60000", "Longest pause before a share group is given a record again, milliseconds.")
+        .checked(Check::int_from(0)),
+    KeyDef::topic("rapidmq.retry.backoff.ms", Int, "0", "Pause before a share group is given a record for the second time, milliseconds. It doubles with each delivery.")
+        .checked(Check::int_from(0)),
     KeyDef::topic("share.assignment.interval.ms", Int, "1000", "Least time between two assignments of a share group, milliseconds. Without effect until there are share groups.")
         .checked(ASSIGNMENT_MS).stored()
         .defaults_from(&[Synonym::same("group.share.assignment.interval.ms")]),
-    KeyDef::topic("share.auto.offset.reset", String, "latest", "Where a share group begins to read: earliest, latest, or by_duration: and how long ago. Without effect until there are share groups.")
-        .checked(Check::OffsetReset).stored(),
-    KeyDef::topic("share.delivery.count.limit", Int, "5", "How often a share group is given a record. Without effect until there are share groups.")
-        .checked(Check::Range(2, 10)).stored()
+    KeyDef::topic("share.auto.offset.reset", String, "latest", "Where a share group begins to read: earliest, latest, or by_duration: and how long ago.")
+        .checked(Check::OffsetReset),
+    KeyDef::topic("share.delivery.count.limit", Int, "5", "How often a share group is given a record before it gives the record up.")
+        .checked(DELIVERIES)
         .defaults_from(&[Synonym::same("group.share.delivery.count.limit")]),
     KeyDef::topic("share.heartbeat.interval.ms", Int, "5000", "How often a member of a share group is to be heard of, milliseconds. Without effect until there are share groups.")
         .checked(HEARTBEAT_MS).stored()
         .defaults_from(&[Synonym::same("group.share.heartbeat.interval.ms")]),
-    KeyDef::topic("share.isolation.level", String, "read_uncommitted", "Whether a share group gets records of open and aborted transactions. Without effect until there are share groups.")
-        .checked(Check::OneOf(&["read_committed", "read_uncommitted"])).stored(),
-    KeyDef::topic("share.partition.max.record.locks", Int, "2000", "Records of a partition that members of a share group may have at once. Without effect until there are share groups.")
-        .checked(Check::Range(100, 4_000)).stored()
+    KeyDef::topic("share.isolation.level", String, "read_uncommitted", "Whether a share group gets records of open and aborted transactions.")
+        .checked(Check::OneOf(&["read_committed", "read_uncommitted"])),
+    KeyDef::topic("share.partition.max.record.locks", Int, "2000", "Records of a partition that the members of a share group may hold at once.")
+        .checked(LOCKS)
         .defaults_from(&[Synonym::same("group.share.partition.max.record.locks")]),
-    KeyDef::topic("share.record.lock.duration.ms", Int, "30000", "How long a member of a share group has a record to itself, milliseconds. Without effect until there are share groups.")
-        .checked(Check::Range(15_000, 60_000)).stored()
+    KeyDef::topic("share.record.lock.duration.ms", Int, "30000", "How long a member of a share group has a record to itself, milliseconds.")
+        .checked(LOCK_MS)
         .defaults_from(&[Synonym::same("group.share.record.lock.duration.ms")]),
-    KeyDef::topic("share.renew.acknowledge.enable", Boolean, "true", "Whether a member of a share group may keep a record for longer. Without effect until there are share groups.").stored(),
+    KeyDef::topic("share.renew.acknowledge.enable", Boolean, "true", "Whether a member of a share group may keep a record for longer."),
     KeyDef::topic("share.session.timeout.ms", Int, "45000", "Silence after which a member of a share group is gone, milliseconds. Without effect until there are share groups.")
         .checked(SESSION_MS).stored()
         .defaults_from(&[Synonym::same("group.share.session.timeout.ms")]),

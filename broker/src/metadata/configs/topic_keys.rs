@@ -37,7 +37,7 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::topic("delete.retention.ms", Long, "86400000", "How long a compacted topic keeps a tombstone, milliseconds.")
         .checked(Check::long_from(0))
         .defaults_from(&[Synonym::same("log.cleaner.delete.retention.ms")]),
-    KeyDef::topic("errors.deadletterqueue.group.enable", Boolean, "false", "Whether share groups may put records here that they give up. Without effect until there are share groups.").stored(),
+    KeyDef::topic("errors.deadletterqueue.group.enable", Boolean, "false", "Whether share groups may put records here that they give up."),
     KeyDef::topic("file.delete.delay.ms", Long, "60000", "How long a removed segment stays on disk in Kafka, milliseconds. Without effect: files are removed once the removal is durable and no read uses them.")
         .checked(Check::long_from(0)).stored()
         .defaults_from(&[Synonym::same("log.segment.delete.delay.ms")]),

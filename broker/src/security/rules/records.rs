@@ -120,7 +120,7 @@ fn add_partitions(judge: &mut Judge<'_>, add: &Add) -> Ruling {
     }
 }
 
-fn name<'k, 'a: 'k>(judge: &Judge<'a>, key: &'k TopicKey) -> Result<&'k str, Refusal> {
+pub(super) fn name<'k, 'a: 'k>(judge: &Judge<'a>, key: &'k TopicKey) -> Result<&'k str, Refusal> {
     judge
         .name_of(key)
         .ok_or(Refusal::Partition(PartitionError::UnknownTopicId))
