@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-use model::batch::{BatchInfo, Outcome};
+use model::batch::{BatchInfo, Outcome, Stage};
 use model::ids::{PartitionId, ProducerEpoch, ProducerId};
 use model::offset::{LeaderEpoch, Offset};
 use model::time::Instant;
@@ -145,6 +145,8 @@ pub enum Isolation {
     ReadUncommitted,
     /// Below the last stable offset.
     ReadCommitted,
+    /// Below the high watermark, with parked records and the broker's notes. A backup reads so.
+    Stored,
 }
 
 /// Appends one validated batch to one partition.
@@ -382,14 +384,14 @@ impl Uncommitted {
         }
     }
 
-    /// Whether the next batch holds nothing for a reader: a marker, or records that were aborted.
+    /// Whether the next batch holds nothing for a reader: a marker, a carrier, or records that were aborted.
     pub fn has(&mut self, batch: &BatchInfo) -> bool {
         while let Some((producer, _)) = self.ahead.pop_if(|(_, at)| *at <= batch.last_offset()) {
             self.open.insert(producer);
         }
         let writer = batch.producer.map(|producer| producer.id);
         let Some(writer) = writer.filter(|_| batch.is_transactional) else {
-            return batch.is_control;
+            return batch.is_control || batch.stage == Stage::Note;
         };
         if batch.is_control {
             self.open.remove(&writer);

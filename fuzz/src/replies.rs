@@ -229,7 +229,7 @@ fn fetched(fetch: &Fetch, prng: &mut Prng, fails: bool) -> Result<Fetched, ReadE
         log_start: Offset::ZERO,
         diverging: None,
         aborted: match fetch.isolation {
-            Isolation::ReadUncommitted => Vec::new(),
+            Isolation::ReadUncommitted | Isolation::Stored => Vec::new(),
             Isolation::ReadCommitted => vec![(ProducerId::new(3), Offset::ZERO)],
         },
     })

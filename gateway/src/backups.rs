@@ -183,7 +183,7 @@ pub(crate) async fn read(ask: Ask) -> Result<Answer, Problem> {
         offset: offset.ok_or_else(|| Problem::new(BAD_PARAMETER, "offset is too large"))?,
         leader_epoch: None,
         last_fetched_epoch: None,
-        isolation: Isolation::ReadUncommitted,
+        isolation: Isolation::Stored,
         bytes_max: wanted.min(FETCH_BYTES),
         at_least_one: true,
         rack: None,

@@ -2,7 +2,7 @@
 //!
 //! Owns: header view and full validation, record iteration, builder, codecs with bounded decompression.
 //! Never: re-encodes a batch that a client sent unless its topic wants another codec; only base offset, leader epoch and, for
-//! log-append time, attributes, max timestamp and CRC are stamped in place.
+//! log-append time and delays, attributes, max timestamp and CRC are stamped in place.
 //! Invariants: no panic, no unbounded allocation on any input (A12).
 //! Source: KIP-98, docs/design/kafka.md#record-batches.
 
@@ -11,6 +11,7 @@ pub mod codec;
 mod crc;
 pub mod deep;
 pub mod marker;
+pub mod parked;
 pub mod records;
 pub mod repack;
 pub mod retain;
@@ -30,9 +31,9 @@ pub use repack::repack;
 pub use retain::{Retained, hollow, retain};
 pub use stamp::{
     clear_log_append_time, clear_transaction, stamp_log_append_time, stamp_max_timestamp,
-    stamp_offset_epoch,
+    stamp_offset_epoch, stamp_stage,
 };
 pub use view::{
-    BatchError, BatchInfo, BatchProducer, Batches, Compression, HEADER_BYTES, batch_len,
+    BatchError, BatchInfo, BatchProducer, Batches, Compression, HEADER_BYTES, Stage, batch_len,
     check_produced,
 };

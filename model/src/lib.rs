@@ -9,6 +9,7 @@
 pub mod batch;
 pub mod fatal;
 pub mod ids;
+pub mod instructions;
 pub mod limits;
 pub mod map;
 pub mod meter;

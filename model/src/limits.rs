@@ -298,3 +298,41 @@ pub mod mirror {
     /// Keys of one partition that a verification remembers for each side, about 50 bytes each.
     pub const UNMATCHED_KEYS_MAX: usize = 2_000_000;
 }
+
+/// Delayed records and schedules (ADR-0053).
+pub mod delay {
+    /// Bytes of the value of an instruction header. A line of cron that lists every minute fits.
+    pub const VALUE_BYTES_MAX: usize = 512;
+    /// The longest delay that a topic can allow, ms.
+    pub const DELAY_MS_MAX: i64 = 366 * 86_400_000;
+    /// The shortest period of a schedule, ms. A schedule writes without any quota, so it may not write fast.
+    pub const PERIOD_MS_MIN: i64 = 1_000;
+    /// The longest period of a schedule, ms.
+    pub const PERIOD_MS_MAX: i64 = DELAY_MS_MAX;
+    /// Schedules of one partition.
+    pub const SCHEDULES_MAX: usize = 10_000;
+    /// Bytes of the record of one schedule.
+    pub const SCHEDULE_BYTES_MAX: usize = 64 << 10;
+    /// Bytes of all schedules of one partition. One batch, the checkpoint, holds them all.
+    pub const SCHEDULES_BYTES_MAX: usize = 4 << 20;
+    /// Bytes of all schedules of one core, beyond which it takes no new ones.
+    pub const CORE_SCHEDULES_BYTES_MAX: usize = 64 << 20;
+    /// Cancelled records of one partition that are not due yet, 16 bytes each in a checkpoint.
+    pub const CANCELLED_MAX: usize = 65_536;
+    /// Blocks in the table of one partition, 32 bytes each. Neighbours are joined beyond it.
+    pub const BLOCKS_MAX: usize = 16_384;
+    /// Bytes of log after which a new block begins. A due record costs a read of its block.
+    pub const BLOCK_BYTES: usize = 32 << 10;
+    /// Bytes of log that one core reads for delays in one round. A larger batch is read whole.
+    pub const ROUND_BYTES_MAX: usize = 256 << 10;
+    /// Bytes of hidden batches that one fetch passes before it answers with a carrier.
+    pub const SKIPPED_BYTES_MAX: usize = 512 << 10;
+    /// Bytes of copies that a partition may have above its high watermark.
+    pub const UNCOMMITTED_BYTES_MAX: usize = 8 << 20;
+    /// Bytes of log between two checkpoints, which a new leader reads twice. A large checkpoint is written less often.
+    pub const CHECKPOINT_BYTES: usize = 16 << 20;
+    /// Unanswered lists and cancellations of one partition.
+    pub const REQUESTS_MAX: usize = 1_024;
+    /// Records in one list.
+    pub const LISTED_MAX: u32 = 1_000;
+}

@@ -226,7 +226,7 @@ fn fetch_from(
         next_offset: wanted.offset,
         high_watermark: answer.high_watermark,
         end: match wanted.isolation {
-            Isolation::ReadUncommitted => answer.high_watermark,
+            Isolation::ReadUncommitted | Isolation::Stored => answer.high_watermark,
             Isolation::ReadCommitted => answer.last_stable_offset,
         },
     };

@@ -155,7 +155,7 @@ enums! {
     Outcome { 0 Aborted, 1 Committed }
     Acks { 0 None, 1 Leader, 2 All }
     Scrutiny { 0 Header, 1 Records(one) }
-    Isolation { 0 ReadUncommitted, 1 ReadCommitted }
+    Isolation { 0 ReadUncommitted, 1 ReadCommitted, 2 Stored }
     OffsetQuery { 0 Latest, 1 Earliest, 2 MaxTimestamp, 3 AtTimestamp(one) }
     HeaderFound { 0 Believed, 1 Right, 2 Corrected }
     PartitionCommand {

@@ -84,7 +84,7 @@ pub(crate) fn try_read(
     match store.read(now, log, fetch.offset, upto, budget) {
         ReadOutcome::Ready { records, bytes } => FetchStep::Done(Ok(Fetched {
             aborted: match fetch.isolation {
-                Isolation::ReadUncommitted => Vec::new(),
+                Isolation::ReadUncommitted | Isolation::Stored => Vec::new(),
                 Isolation::ReadCommitted => aborted(log, store, fetch.offset, &records),
             },
             records,

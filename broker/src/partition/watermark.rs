@@ -29,7 +29,7 @@ impl Visible {
     #[must_use]
     pub const fn upto(&self, isolation: Isolation) -> Offset {
         match isolation {
-            Isolation::ReadUncommitted => self.high_watermark,
+            Isolation::ReadUncommitted | Isolation::Stored => self.high_watermark,
             Isolation::ReadCommitted => self.last_stable,
         }
     }

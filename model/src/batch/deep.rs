@@ -5,8 +5,9 @@
 //! Invariants: `Ok` means that the batch decompresses within bounds and every record parses.
 //! Source: docs/design/kafka.md#validation ("deep" policy), docs/design/kafka.md#compaction.
 
-use super::records::Records;
+use super::records::{Headers, Records};
 use super::view::{BatchError, BatchInfo};
+use crate::instructions::instruction_named;
 use crate::limits;
 
 /// Maximum number of keyless records listed. The first few show a client its mistake.
@@ -32,6 +33,8 @@ pub struct DeepCheck {
     pub min_timestamp: i64,
     /// Indexes of records without key, the first [`KEYLESS_LISTED_MAX`]; empty under [`KeyRule::Optional`].
     pub keyless: Vec<u32>,
+    /// Whether a record has a header of [`crate::instructions`].
+    pub has_instructions: bool,
 }
 
 impl DeepCheck {
@@ -67,6 +70,7 @@ pub fn deep_check_within(
         max_timestamp_delta: 0,
         min_timestamp: -1,
         keyless: Vec::new(),
+        has_instructions: false,
     };
     for (index, record) in
         (0_u32..).zip(Records::open_within(batch, info, &mut scratch, bytes_max)?)
@@ -84,8 +88,15 @@ pub fn deep_check_within(
         if is_listed && found.keyless.len() < KEYLESS_LISTED_MAX {
             found.keyless.push(index);
         }
+        if record.headers.len() > 0 {
+            found.has_instructions |= has_instruction(record.headers);
+        }
     }
     Ok(found)
+}
+
+fn has_instruction(mut headers: Headers<'_>) -> bool {
+    headers.any(|(name, _)| name.starts_with(b"rmq-") && instruction_named(name).is_some())
 }
 
 #[cfg(test)]

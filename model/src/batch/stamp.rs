@@ -1,6 +1,6 @@
 //! The few header fields that the broker writes into a batch of a client, in place.
 //!
-//! Owns: base offset, leader epoch, the change to log-append time, and the largest timestamp.
+//! Owns: base offset, leader epoch, the change to log-append time, the stage, and the largest timestamp.
 //! Never: touches records; grows or shrinks the batch.
 //! Invariants: a batch whose CRC matched before still matches after, one that did not still does not.
 //! Source: docs/design/kafka.md#record-batches, docs/design/kafka.md#timestamps.
@@ -8,7 +8,7 @@
 use super::crc::behind_zeros;
 use super::view::{
     ATTRIBUTE_LOG_APPEND_TIME, ATTRIBUTE_TRANSACTIONAL, CRC_AT, CRC_FROM, HEADER_BYTES,
-    LENGTH_UPTO, MAGIC_AT, MAX_TIMESTAMP_AT,
+    LENGTH_UPTO, MAGIC_AT, MAX_TIMESTAMP_AT, STAGE_SHIFT, Stage,
 };
 use crate::limits::FRAME_BYTES_MAX;
 use crate::offset::{LeaderEpoch, Offset};
@@ -59,6 +59,16 @@ pub fn clear_log_append_time(batch: &mut [u8]) {
 pub fn clear_transaction(batch: &mut [u8]) {
     let latest = latest(batch);
     stamp_time(batch, |flags| flags & !ATTRIBUTE_TRANSACTIONAL, latest);
+}
+
+/// Sets attribute bits 13 and 14, and corrects the CRC.
+///
+/// # Panics
+/// As [`stamp_log_append_time`].
+pub fn stamp_stage(batch: &mut [u8], stage: Stage) {
+    let latest = latest(batch);
+    let staged = |flags| flags & !(0b11 << STAGE_SHIFT) | (stage as i16) << STAGE_SHIFT;
+    stamp_time(batch, staged, latest);
 }
 
 /// The largest timestamp of the header.

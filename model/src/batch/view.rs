@@ -31,6 +31,8 @@ pub(super) const CODEC_MASK: u8 = 0b111;
 pub(super) const ATTRIBUTE_LOG_APPEND_TIME: i16 = 1 << 3;
 pub(super) const ATTRIBUTE_TRANSACTIONAL: i16 = 1 << 4;
 pub(super) const ATTRIBUTE_CONTROL: i16 = 1 << 5;
+/// Position of the two attribute bits that hold the [`Stage`].
+pub(super) const STAGE_SHIFT: u32 = 13;
 
 /// Length, attributes, two deltas, key, value and header counts of one byte each.
 const RECORD_BYTES_MIN: i64 = 7;
@@ -56,6 +58,30 @@ pub enum Compression {
     Lz4,
     /// RFC 8878.
     Zstd,
+}
+
+/// The part of a batch in the life of delayed records (attribute bits 13 and 14). Only the broker sets them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// It has none.
+    Ordinary = 0,
+    /// Copies of records that have become due. Readers get them like any others.
+    Published = 1,
+    /// Some of its records wait, and readers do not get those.
+    Parked = 2,
+    /// The broker's bookkeeping in a log, or a carrier in an answer. No record of it is for readers.
+    Note = 3,
+}
+
+impl Stage {
+    const fn of(attributes: i16) -> Self {
+        match attributes >> STAGE_SHIFT & 0b11 {
+            0 => Self::Ordinary,
+            1 => Self::Published,
+            2 => Self::Parked,
+            _ => Self::Note,
+        }
+    }
 }
 
 /// Identity and sequence of an idempotent producer's batch.
@@ -90,6 +116,8 @@ pub struct BatchInfo {
     pub is_transactional: bool,
     /// Attribute bit 5.
     pub is_control: bool,
+    /// Attribute bits 13 and 14.
+    pub stage: Stage,
     /// Timestamp of the first record, ms; -1 means none.
     pub base_timestamp: i64,
     /// Largest timestamp as the header claims, ms; -1 means none.
@@ -155,6 +183,7 @@ impl BatchInfo {
             is_log_append_time: flag(ATTRIBUTE_LOG_APPEND_TIME),
             is_transactional: flag(ATTRIBUTE_TRANSACTIONAL),
             is_control: flag(ATTRIBUTE_CONTROL),
+            stage: Stage::of(raw.attributes),
             base_timestamp: raw.base_timestamp,
             max_timestamp: raw.max_timestamp,
             producer: raw.producer()?,
@@ -175,6 +204,11 @@ impl BatchInfo {
         if self.is_control {
             return Err(BatchError::Inconsistent(
                 "clients may not write control batches",
+            ));
+        }
+        if !matches!(self.stage, Stage::Ordinary) {
+            return Err(BatchError::Inconsistent(
+                "clients may not set attribute bits 13 and 14",
             ));
         }
         // `parse_header` bounds both, the sum does not wrap.

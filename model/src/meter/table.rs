@@ -137,6 +137,18 @@ crate::meters! {
         fetched_near: Counter = "rapidmq_follower_fetched_bytes_total" Bytes ["core"],
         /// Fetches that a leader referred to a follower in the consumer's rack.
         referred: Counter = "rapidmq_fetches_referred_total" Count ["core"],
+        /// Delayed records that wait in the partitions that the core leads.
+        delayed_waiting: Gauge = "rapidmq_delayed_waiting_records" Count ["core"],
+        /// Schedules in the partitions that the core leads.
+        schedules: Gauge = "rapidmq_delayed_schedules" Count ["core"],
+        /// Copies of delayed records and of schedules that were appended.
+        delayed_published: Counter = "rapidmq_delayed_published_total" Count ["core"],
+        /// Delayed records and schedules that were cancelled.
+        delayed_cancelled: Counter = "rapidmq_delayed_cancelled_total" Count ["core"],
+        /// Time from the earliest due time in a batch of copies to its append.
+        delayed_late: Durations = "rapidmq_delayed_late_seconds" Seconds ["core"],
+        /// Partitions whose delayed records stand still, because the log cannot be read or written.
+        delayed_stalled: Gauge = "rapidmq_delayed_stalled_partitions" Count ["core"],
         /// Replicas with a hole whose last repair failed. The log names the range and the reason.
         unrepaired: Gauge = "rapidmq_unrepaired_replicas" Count ["core"],
         /// Samples of a follower's log that were compared with the leader's.

@@ -56,6 +56,7 @@ fn fields_of_an_idempotent_transactional_batch_are_read() {
         is_log_append_time: false,
         is_transactional: true,
         is_control: false,
+        stage: Stage::Ordinary,
         base_timestamp: 1_700_000_000_000,
         max_timestamp: 1_700_000_000_007,
         producer: Some(BatchProducer {

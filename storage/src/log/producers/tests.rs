@@ -16,6 +16,7 @@ fn batch(id: u64, epoch: u16, sequence: u32, count: u32) -> BatchInfo {
         is_log_append_time: false,
         is_transactional: false,
         is_control: false,
+        stage: model::batch::Stage::Ordinary,
         base_timestamp: 0,
         max_timestamp: 0,
         producer: Some(BatchProducer {
