@@ -32,7 +32,8 @@ def wait_for_near_reads(scene):
 def kill_during_moves(scene, victim):
     with scene.killed(victim):
         scene.load.wait_for_reads()
-    assert run(victim, "reassign")["items"], "the moves ended before the kill"
+        # A throttle misses a broker that has registered and is not active yet, so the moves may end with the restart.
+        assert run(scene.cluster.running()[0], "reassign")["items"], "the moves ended before the kill"
 
 
 def finish_moves(scene, node):
@@ -52,7 +53,7 @@ def test_a_reassignment_outlives_a_kill_and_sends_near_readers_back(tmp_path, vi
         kill_during_moves(scene, new if victim == "target" else scene.node(victim))
         finish_moves(scene, new)
         for topic, old in leavers.items():
-            assert holders(scene, topic) == {node.id for node in scene.others(old)}
+            wait_until(f"{topic} has left its rack", lambda: holders(scene, topic) == {node.id for node in scene.others(old)})
 
 
 @soak
