@@ -147,8 +147,10 @@ def test_a_broker_is_drained_and_decommissioned_although_another_is_killed(clust
         assert first.process.wait(30) == 75 and "decommissioned" in first.log()
         wait_until("its files are gone", lambda: not any(first.data.glob("p/*/*/*.seg")))
 
-    wait_until("the cluster has no problems", lambda: status(third)["problems"] == [], pause=0.1)
-    assert status(third)["voters"] == [node["id"] for node in status(third)["nodes"]] == [2, 3, 4]
+    def is_settled():
+        now = status(third)
+        return now["problems"] == [] and now["voters"] == [node["id"] for node in now["nodes"]] == [2, 3, 4]
+    wait_until("the others vote and have no problems", is_settled, pause=0.1)
     first.spawn()
     assert first.process.wait(30) != 0 and first.log().count("was decommissioned") >= 2
 

@@ -59,6 +59,8 @@ def test_one_survivor_of_three_serves_every_record_grows_again_and_refuses_the_o
 
         for node in (first, third):
             node.join(second.invite())
+        # The new voters are listed while the change still needs the survivor. The log names them when it is complete.
+        wait_until("the quorum has grown", lambda: second.log().rpartition("has the voters [")[2].partition("]")[0].count(",") == 2, 60)
         cluster.wait_for_voters()
         cluster.wait_in_sync("orders")
         for node in old:
@@ -78,6 +80,8 @@ def test_survivors_on_two_machines_keep_the_longest_log_although_its_metadata_is
         second.kill()
         fill(load)
         cluster.create("later", replicas=2)
+        # A replica is in sync before its log is on the disk.
+        assert first.cli("produce", "later", "x").returncode == 0
         first.kill()
         third.kill()
         shutil.rmtree(first.data)

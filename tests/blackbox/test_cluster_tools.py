@@ -48,21 +48,28 @@ def test_kafkas_tools_show_a_dead_broker_and_return_its_leadership(cluster):
     weak = partitions(tool("TopicCommand", second, "--describe", "--under-replicated-partitions", "--exclude-internal"))
     assert weak == {"three": ("1", ["1", "2"], ""), "pair": ("1", ["1"], "3")}
 
-    # The second broker does not lead the quorum. The tool asks any broker that is listed.
-    wait_until("it is no longer listed", lambda: len(cluster.ask("Metadata", second, topics=[])["brokers"]) == 2)
-    lines = [line.split() for line in tool("MetadataQuorumCommand", second, "describe", "--replication").splitlines()]
+    # The tool asks any broker that is listed. It begins at one that does not lead the quorum.
+    wait_until("it is no longer listed", lambda: all(len(cluster.ask("Metadata", node, topics=[])["brokers"]) == 2 for node in (first, second)))
+    asked = second if cluster.controller() is first else first
+    leader, follower = str(3 - asked.id), str(asked.id)
+    lines = [line.split() for line in tool("MetadataQuorumCommand", asked, "describe", "--replication").splitlines()]
     rows = {row[0]: dict(zip(next(line for line in lines if line[:1] == ["NodeId"]), row)) for row in lines if row and row[0].isdigit()}
-    assert [(rows[id]["Status"], int(rows[id]["Lag"]) > 0) for id in "123"] == [("Leader", False), ("Follower", False), ("Follower", True)]
+    roles = [(rows[id]["Status"], int(rows[id]["Lag"]) > 0) for id in (leader, follower, "3")]
+    assert roles == [("Leader", False), ("Follower", False), ("Follower", True)], rows
     for column in "LastFetchTimestamp", "LastCaughtUpTimestamp":
-        assert 0 < int(rows["3"][column]) < int(rows["2"][column]) and int(rows["2"][column]) > killed_ms, rows
-    status = fields(tool("MetadataQuorumCommand", second, "describe", "--status"))
-    assert (status["LeaderId"], status["MaxFollowerLag"]) == ("1", rows["3"]["Lag"]) and int(status["MaxFollowerLagTimeMs"]) > 0, status
+        assert 0 < int(rows["3"][column]) < int(rows[follower][column]) and int(rows[follower][column]) > killed_ms, rows
+    status = fields(tool("MetadataQuorumCommand", asked, "describe", "--status"))
+    # Any entry between two questions adds to the lag.
+    ends = [voter["log_end_offset"] for voter in cluster.quorum()["current_voters"]]
+    assert int(rows["3"]["Lag"]) <= int(status["MaxFollowerLag"]) <= max(ends) - min(ends), status
+    assert status["LeaderId"] == leader and int(status["MaxFollowerLagTimeMs"]) > 0, status
     assert status["CurrentVoters"].count("PLAINTEXT://") == 3, status
 
     third.start()
     cluster.wait_in_sync("three")
     cluster.wait_in_sync("pair", 2)
     assert "three-0" in tool("LeaderElectionCommand", second, "--election-type", "preferred", "--all-topic-partitions")
+    wait_until("every broker knows it", lambda: all(cluster.partitions("three", node)[0]["leader_id"] == 3 for node in cluster.nodes))
     cluster.wait_in_sync("three")
     described = partitions(tool("TopicCommand", first, "--describe", "--exclude-internal"))
     assert described == {"three": ("3", ["1", "2", "3"], ""), "pair": ("1", ["1", "3"], ""), "whole": ("1", ["1", "2"], "")}

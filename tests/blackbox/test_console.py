@@ -42,6 +42,9 @@ PAGES = {
 PICTURES = os.environ.get("CONSOLE_PICTURES")
 HOSTILE = "<img src=x onerror=alert(1)>{{7*7}}"
 
+# The default of 5 s is no longer than some pages take between two requests.
+expect.set_options(timeout=30_000)
+
 
 @pytest.fixture(scope="module")
 def broker(tmp_path_factory):

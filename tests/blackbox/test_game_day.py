@@ -68,6 +68,8 @@ def test_a_fault_needs_an_arming_that_has_not_expired_and_a_cluster_that_tolerat
     for args in ("kill 3", "cut 1 --from 3"):
         assert "such as alone/0" in refused(second, "game-day", *args.split())
     assert port.ask("DELETE", "/v1/topics/alone")[0] < 300
+    # Each broker judges a fault by its own metadata.
+    wait_until("every broker has forgotten the topic", lambda: not any(cluster.partitions("alone", node) for node in cluster.nodes))
     assert port.ask("POST", f"{FAULTS}?dry_run=true", {"fault": "kill", "broker": 3}) == (200, {"what": "kill broker 3 for 10 s", "run": None})
     assert play(third, "disarm") == {"armed": False, "armed_by": None, "armed_until": None, "may": True, "runs": []}
     assert not play(first, "list")["armed"]
@@ -128,8 +130,8 @@ def test_a_game_day_from_the_console_kills_the_controller_under_load_and_loses_n
     wait_until("it knows the times", lambda: newest(victim) == newest(watcher))
     wait_until("all agree since when", lambda: len({str([node["since"] for node in status(one)["nodes"]]) for one in cluster.nodes}) == 1)
     assert status(victim)["nodes"][victim.id - 1]["since"] > run["time"] > since[victim.id - 1]
-    traffic = Http(watcher.http).get("/v1/history?series=cluster/records_in_per_second")["series"]["cluster/records_in_per_second"]
-    assert any(traffic)
+    traffic = "cluster/records_in_per_second"
+    wait_until("the history shows the load", lambda: any(Http(watcher.http).get(f"/v1/history?series={traffic}")["series"][traffic]), pause=0.1)
 
 
 def test_a_console_without_a_quorum_says_so_and_takes_no_topic_for_empty(cluster, chromium):  # noqa: F811
@@ -144,7 +146,7 @@ def test_a_console_without_a_quorum_says_so_and_takes_no_topic_for_empty(cluster
         expect(page.get_by_text("Write a test record")).to_have_count(0)
         page.goto("/topics/orders?tab=partitions")
         expect(page.get_by_text("not known").first).to_be_visible(timeout=30_000)
-    assert status(third)["nodes"][0]["disk_free_bytes"] is None
+    wait_until("the disk of a dead broker is not known", lambda: status(third)["nodes"][0]["disk_free_bytes"] is None, pause=0.1)
 
 
 def test_only_the_role_chaos_inflicts_faults_and_every_broker_audits_them(tmp_path):

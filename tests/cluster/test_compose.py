@@ -9,6 +9,7 @@ import pytest
 import yaml
 
 from broker import ROOT, binary, wait_until
+from connection import Connection
 from lan import hosts
 
 SERVICES = yaml.safe_load((ROOT / "deploy/container/compose.cluster.yaml").read_text())["services"]
@@ -59,6 +60,15 @@ class Service:
     def status(self):
         return json.loads(self.exec("cluster", "status", "--output", "json"))
 
+    def wait_whole(self):
+        """A broker is healthy before it votes, and before its topics have grown."""
+        def voters():
+            # Unlike the status, this leaves out the seat of a lost disk.
+            with contextlib.closing(Connection.to(f"{self.host.address}:9092")) as connection:
+                topics = connection.ask("DescribeQuorum", topics=[{"topic_name": "__cluster_metadata", "partitions": [{}]}])["topics"]
+            return topics[0]["partitions"][0]["current_voters"] if topics else []
+        wait_until("all vote, and none has a problem", lambda: len(voters()) == len(SERVICES) and not self.status()["problems"], 90, 0.2)
+
 
 @pytest.fixture
 def services(tmp_path):
@@ -92,6 +102,7 @@ def test_the_services_form_one_cluster_and_never_a_second(services):
         one.stop()
         up(one)
 
+    first.wait_whole()
     for one in services:
         one.stop()
     shutil.rmtree(first.volume)
@@ -103,5 +114,6 @@ def test_the_services_form_one_cluster_and_never_a_second(services):
     up(third)
     first.wait_healthy()
     assert (first.status()["cluster"], first.status()["broker"]) == (cluster, 1)
+    first.wait_whole()
     second.stop()
     assert first.exec("consume", "hello", "-o", "start", "-n", "3").split() == list(SERVICES)

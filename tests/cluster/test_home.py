@@ -140,7 +140,7 @@ def test_a_new_broker_advertises_its_address_on_the_route_to_the_seed_and_topics
         assert cluster.partitions("stays")[0]["replica_nodes"] == [1]
         second.stop()
         second.start()
-        assert advertised(cluster) == {1: "10.21.0.1", 2: "10.21.0.2", 3: "10.21.0.3"}
+        wait_until("all are listed at their addresses", lambda: advertised(cluster) == {1: "10.21.0.1", 2: "10.21.0.2", 3: "10.21.0.3"})
         assert "192.168.7.2" not in second.log()
 
 
@@ -230,7 +230,11 @@ def test_a_flood_or_a_crash_ends_only_the_helper_which_ends_with_the_broker(tmp_
         os.kill(helper, signal.SIGKILL)
         wait_until("a third helper", lambda: node.helper() not in (None, helper))
         assert announced().port == 9393
-        held = [os.readlink(one) for one in pathlib.Path(f"/proc/{node.helper()}/fd").iterdir()]
+        held = []
+        for one in pathlib.Path(f"/proc/{node.helper()}/fd").iterdir():
+            # The helper opens a socket for each look at the interfaces, and closes it again.
+            with contextlib.suppress(FileNotFoundError):
+                held.append(os.readlink(one))
         assert {one for one in held if one.startswith("/")} == {"/dev/null"}
         assert f"pid={node.helper()}," not in subprocess.check_output(node.inside("ss", "-Htanp"), text=True)
         node.kill()
