@@ -22,6 +22,9 @@ pub trait Catalogue: Send + Sync {
     /// One topic.
     fn topic(&self, key: &TopicKey) -> Option<TopicView>;
 
+    /// The side topic of this name, which keeps the state of a topic's queues. Only backups may use it.
+    fn side_topic(&self, name: &str) -> Option<TopicView>;
+
     /// The topics that this mirror fills.
     fn mirrored(&self, mirror: &str) -> Vec<MirroredTopic>;
 

@@ -44,6 +44,15 @@ pub fn check_topic_name(name: &str) -> Result<(), MetadataError> {
     Ok(())
 }
 
+/// The beginning of every side topic's name. Clients cannot create such a topic.
+pub const SIDE_PREFIX: &str = "__side-";
+
+/// The name of the side topic that a topic has, or would get.
+#[must_use]
+pub fn side_name(topic: TopicId) -> String {
+    format!("{SIDE_PREFIX}{topic}")
+}
+
 /// Which topics a metadata command asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TopicFilter {

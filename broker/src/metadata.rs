@@ -49,6 +49,7 @@ use model::ids::{BrokerId, PartitionId, ProducerId, TopicId, TopicPartition};
 use model::offset::LeaderEpoch;
 use rpds::VectorSync;
 
+pub use api::metadata::SIDE_PREFIX;
 pub use apply::StateMachine;
 pub use brokers::{BrokerEpoch, BrokerState, FEATURES, Profile, Standing};
 pub use configs::describe::describe_configs;
@@ -67,7 +68,7 @@ pub use replicas::{
 };
 pub use routes::Routes;
 pub use settings::{TimestampType, TopicSettings};
-pub use sides::{SIDE_PREFIX, partner_id};
+pub use sides::partner_id;
 pub use strength::FACTOR_MARK;
 pub use users::{User, UserChange};
 pub use view::metadata_view;

@@ -66,7 +66,12 @@ impl Router {
     }
 
     fn owner_of_partition(&self, topic: &TopicKey, partition: PartitionId) -> ShardId {
-        match self.image.resolve(topic) {
+        // A backup reads side topics by id.
+        let topic = match topic {
+            TopicKey::Name(name) => self.image.topic_by_name(name),
+            TopicKey::Id(id) => self.image.topic(*id),
+        };
+        match topic {
             Some(topic) if topic.partitions.len() > partition.get() as usize => {
                 shard_of(topic.id, partition, self.shards)
             }

@@ -173,6 +173,7 @@ pub(crate) async fn read(ask: Ask) -> Result<Answer, Problem> {
     let (backups, name) = (&ask.desk.backups, ask.name(1));
     let backup = backups.find(&ask)?;
     let topic = backup.catalogue.topic(&TopicKey::Name(name.to_owned()));
+    let topic = topic.or_else(|| backup.catalogue.side_topic(name));
     let unknown = || Problem::new(UNKNOWN_TOPIC, format!("the cut has no topic `{name}`"));
     let topic = topic.ok_or_else(unknown)?.id;
     let wanted = number::<u32>(&ask, "bytes")?.min(BACKUP_READ_BYTES_MAX);
@@ -240,11 +241,14 @@ async fn gather(ask: &Ask, mut fetch: Fetch, wanted: usize) -> Result<Answer, Pr
 fn refused(ask: &Ask, fetch: &Fetch, error: &ReadError) -> Result<Answer, Problem> {
     // The gateway learns of a deletion before the cores do.
     let newest = ask.desk.state.catalogue();
+    let is_deleted = |all: Arc<dyn Catalogue>| {
+        all.topic(&fetch.topic).is_none() && all.side_topic(ask.name(1)).is_none()
+    };
     match error {
         ReadError::OutOfRange { log_start, .. } if fetch.offset < *log_start => {
             Ok(Answer::new(BINARY, log_start.get().to_be_bytes().to_vec()))
         }
-        _ if newest.is_some_and(|all| all.topic(&fetch.topic).is_none()) => Ok(Answer::empty()),
+        _ if newest.is_some_and(is_deleted) => Ok(Answer::empty()),
         _ => {
             let detail = format!(
                 "partition {} of `{}`: {error}",

@@ -87,9 +87,8 @@ fn time_ms(text: &str) -> Result<i64, &'static str> {
 pub(crate) fn run(args: &Restore) -> Result<(), Failure> {
     let (found, mut backup) = choose(args)?;
     let reading = found.folder.read()?;
-    backup
-        .topics
-        .retain(|topic| args.topics.includes(&topic.name));
+    args.topics
+        .retain(&mut backup.topics, |topic| (&topic.name, topic.id.0));
     backup.node.cores = args.cores.unwrap_or(backup.node.cores);
     let image = image(args, &found, &backup)?;
     output::read_or_not(show_plan(args, &found, &backup, &image))?;
@@ -158,6 +157,7 @@ fn image(args: &Restore, found: &Found, backup: &Backup) -> Result<Image, Failur
     for topic in &backup.topics {
         let known = saved
             .topic_by_name(&topic.name)
+            .or_else(|| saved.side_by_name(&topic.name))
             .map(|known| (known.id, known.partitions.len()));
         if known != Some((id(topic), topic.partitions.len())) {
             return Err(

@@ -34,6 +34,10 @@ impl Catalogue for Image {
         self.resolve(key).map(|topic| topic_view(self, topic))
     }
 
+    fn side_topic(&self, name: &str) -> Option<TopicView> {
+        self.side_by_name(name).map(|side| topic_view(self, side))
+    }
+
     fn mirrored(&self, mirror: &str) -> Vec<MirroredTopic> {
         let topics = self.topics().filter_map(|topic| {
             let (_, source) = topic.mirror().filter(|(name, _)| *name == mirror)?;

@@ -7,14 +7,14 @@
 
 use std::sync::Arc;
 
+use api::Origin;
 use api::error::MetadataError;
+use api::metadata::{SIDE_PREFIX, TopicKey, side_name};
+use api::partition::Fetch;
 use model::ids::{BrokerId, TopicId, TopicPartition};
 use rpds::VectorSync;
 
 use super::{Image, PartitionState, TopicState};
-
-/// The beginning of every side topic's name. Clients cannot create such a topic.
-pub const SIDE_PREFIX: &str = "__side-";
 
 /// Compaction leaves the newest segment alone, so its size bounds what a load reads in vain.
 const CONFIGS: [(&str, &str); 4] = [
@@ -52,7 +52,7 @@ impl TopicState {
     pub(super) fn side_for(topic: TopicId) -> Self {
         let pair = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
         Self {
-            name: format!("{SIDE_PREFIX}{topic}"),
+            name: side_name(topic),
             id: partner_id(topic),
             is_internal: true,
             partitions: VectorSync::new_sync(),
@@ -81,12 +81,23 @@ impl Image {
         topic.filter(|one| one.is_side()).map(|_| partner(side))
     }
 
-    /// The side topic with this name. Only an operator's unclean election names one.
+    /// The side topic with this name. Only backups and an operator's elections name one.
     #[must_use]
     pub fn side_by_name(&self, name: &str) -> Option<&Arc<TopicState>> {
         let number = u128::from_str_radix(name.strip_prefix(SIDE_PREFIX)?, 16).ok()?;
         self.side_topic(TopicId::from_bytes(number.to_be_bytes()))
             .filter(|side| side.name == name)
+    }
+
+    /// The side partition that a fetch of a backup names. The gateway has judged the rights of its caller.
+    #[must_use]
+    pub fn side_for_backup(&self, origin: Origin, fetch: &Fetch) -> Option<TopicPartition> {
+        let TopicKey::Id(topic) = fetch.topic else {
+            return None;
+        };
+        let partition = fetch.partition;
+        Some(TopicPartition { topic, partition })
+            .filter(|side| origin.caller.is_guest() && self.beside(*side).is_some())
     }
 
     /// Checks that a topic has a side topic, or can get one.

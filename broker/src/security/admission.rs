@@ -99,7 +99,9 @@ impl State {
             origin.caller.is_guest(),
             "only a guest names its principal"
         );
-        if rules::is_open(&command) {
+        let is_backup = matches!(&command, Command::Partition(PartitionCommand::Fetch(fetch))
+            if self.image.side_for_backup(origin, fetch).is_some());
+        if is_backup || rules::is_open(&command) {
             return Verdict::Pass(command);
         }
         let connection = origin.caller.connection;

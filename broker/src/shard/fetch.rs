@@ -93,7 +93,22 @@ impl Shard {
         }
         match self.locate_leased(now, &fetch.topic, fetch.partition) {
             Ok(log) => self.advance_fetch(now, log, (origin, fetch)),
-            Err(error) => self.reply(origin, PartitionReply::Fetched(Err(error.into()))),
+            Err(error) => self.fetch_unlocated(now, (origin, fetch), error),
+        }
+    }
+
+    /// Only a backup reads a side log, which no other command can locate.
+    #[cold]
+    fn fetch_unlocated(
+        &mut self,
+        now: Now,
+        (origin, fetch): (Origin, Fetch),
+        error: PartitionError,
+    ) {
+        let side = self.image.side_for_backup(origin, &fetch);
+        match side.and_then(|side| self.directory.log_of(side)) {
+            Some(log) => self.advance_fetch(now, log, (origin, fetch)),
+            None => self.reply(origin, PartitionReply::Fetched(Err(error.into()))),
         }
     }
 

@@ -2,8 +2,8 @@
 //!
 //! Owns: the order in which they are read.
 //! Never: pauses produce or fetch.
-//! Invariants: a transaction has all its markers below the ends, or none; a position below the end of the offsets topic was
-//! committed before the other ends were read.
+//! Invariants: a transaction has all its markers below the ends, or none; a position below the end of the offsets topic or of
+//! a side log was committed before the other ends were read.
 //! Source: ADR-0032.
 
 use std::cell::{Cell, RefCell};
@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::metadata::TopicView;
+use api::metadata::{SIDE_PREFIX, TopicView, side_name};
 use api::problem::{BACKUP_OF_CLUSTER, BUSY};
 use api::survey::PartitionRow;
 use api::{Catalogue, Problem};
@@ -131,29 +131,31 @@ async fn try_read(desk: &Desk, cores: &Cores) -> Result<Option<Cut>, Problem> {
     // The metadata comes second: it has every partition that a position names, and no audit head beyond the audit log.
     let catalogue = desk.state.catalogue().ok_or_else(Ask::no_answer)?;
     let late = survey(cores).await?;
-    let topics = catalogue
-        .topics_after("", usize::MAX)
-        .into_iter()
-        .map(|topic| {
-            let rows = if topic.name == OFFSETS_TOPIC {
-                &early
-            } else {
-                &late
-            };
-            let row = |partition| {
-                rows.get(&TopicPartition {
-                    topic: topic.id,
-                    partition,
-                })
-                .copied()
-            };
-            let rows: Option<Vec<_>> = topic
-                .partitions
-                .iter()
-                .map(|one| row(one.partition))
-                .collect();
-            Some((topic, rows?))
-        });
+    let mut topics = catalogue.topics_after("", usize::MAX);
+    let side_of = |topic: &TopicView| catalogue.side_topic(&side_name(topic.id));
+    topics.extend(topics.iter().filter_map(side_of).collect::<Vec<_>>());
+    topics.sort_by(|one, next| one.name.cmp(&next.name));
+    let topics = topics.into_iter().map(|topic| {
+        let is_side = topic.is_internal && topic.name.starts_with(SIDE_PREFIX);
+        let rows = if is_side || topic.name == OFFSETS_TOPIC {
+            &early
+        } else {
+            &late
+        };
+        let row = |partition| {
+            rows.get(&TopicPartition {
+                topic: topic.id,
+                partition,
+            })
+            .copied()
+        };
+        let rows: Option<Vec<_>> = topic
+            .partitions
+            .iter()
+            .map(|one| row(one.partition))
+            .collect();
+        Some((topic, rows?))
+    });
     Ok(topics
         .collect::<Option<_>>()
         .map(|topics| Cut { catalogue, topics }))

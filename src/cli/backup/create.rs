@@ -125,7 +125,8 @@ fn request(args: &Create, begun: Begun) -> Result<Request, Failure> {
             .why(format!("no topic matches `{pattern}`"))
             .fix("`rapidmq topic list` shows the topics; a pattern is a regular expression, as in 'orders.*'"));
     }
-    cut.topics.retain(|topic| args.topics.includes(&topic.name));
+    args.topics
+        .retain(&mut cut.topics, |topic| (&topic.name, topic.id.0));
     Ok(Request {
         name: args.name.clone(),
         cut,

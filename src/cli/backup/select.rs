@@ -5,10 +5,13 @@
 //! Invariants: group positions go with every choice of topics.
 //! Source: docs/backup.md#commands.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use api::metadata::{SIDE_PREFIX, side_name};
 use broker::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use clap::Args;
+use model::ids::TopicId;
 use mover::Folder;
 use mover::format::BackupId;
 use regex_lite::Regex;
@@ -38,8 +41,19 @@ impl Topics {
         self.topics.iter().map(|(text, _)| text.clone()).collect()
     }
 
+    /// Keeps the included topics, each with its side topic. `key` gives the name and the id of a topic.
+    pub(crate) fn retain<T>(&self, topics: &mut Vec<T>, key: impl Fn(&T) -> (&str, [u8; 16])) {
+        let included = topics.iter().map(&key);
+        let included =
+            included.filter(|(name, _)| !name.starts_with(SIDE_PREFIX) && self.includes(name));
+        let names: BTreeSet<String> = included
+            .flat_map(|(name, id)| [name.to_owned(), side_name(TopicId::from_bytes(id))])
+            .collect();
+        topics.retain(|topic| names.contains(key(topic).0));
+    }
+
     /// The state of transactions is never included, since a restore ends them all.
-    pub(crate) fn includes(&self, name: &str) -> bool {
+    fn includes(&self, name: &str) -> bool {
         let is_matched = self
             .topics
             .iter()
