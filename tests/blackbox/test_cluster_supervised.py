@@ -31,22 +31,14 @@ def test_a_restart_is_not_ready_and_holds_up_the_next_stop_until_it_has_caught_u
     """bitnami/charts#13129, strimzi/strimzi-kafka-operator#3749: a rolling restart went on before the replicas were in sync."""
     with Cluster(tmp_path, cores=(1, 1, 1)) as cluster:
         first, second, third = cluster.nodes
-        configs = [{"name": "follower.replication.throttled.replicas", "value": "*"}, {"name": "min.insync.replicas", "value": "1"}]
-        placed = [{"partition_index": 0, "broker_ids": [first.id, third.id]}]
-        wanted = {"name": "t", "num_partitions": -1, "replication_factor": -1, "assignments": placed, "configs": configs}
-        assert cluster.ask("CreateTopics", topics=[wanted], timeout_ms=30_000)["topics"][0]["error_code"] == 0
-        cluster.wait_in_sync("t", 2)
+        cluster.create("t", configs={"follower.replication.throttled.replicas": "*"})
         throttle(cluster, SET)
         assert run(hook("--http", first.http)).stdout == "the broker may stop\n"
         third.stop()
         assert first.cli("produce", "t", stdin=("." * 10_000 + "\n") * 1_000).returncode == 0
         assert "another one is down" in run(hook("--http", first.http, limit="300ms")).stdout
-        # A throttle misses a broker that has registered and is not active yet. The leader therefore returns after it.
-        first.stop()
         third.start()
-        first.start()
         cluster.wait_in_sync("__consumer_offsets")
-        cluster.wait_in_sync("t", 1)
         status, *answer = Http(third.http).ask("GET", "/health/ready")
         assert status == 503 and "still copies" in str(answer)
         with subprocess.Popen(hook("--http", first.http), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as waiting:

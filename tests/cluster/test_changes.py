@@ -32,7 +32,6 @@ def wait_for_near_reads(scene):
 def kill_during_moves(scene, victim):
     with scene.killed(victim):
         scene.load.wait_for_reads()
-        # A throttle misses a broker that has registered and is not active yet, so the moves may end with the restart.
         assert run(scene.cluster.running()[0], "reassign")["items"], "the moves ended before the kill"
 
 

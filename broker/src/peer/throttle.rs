@@ -2,7 +2,7 @@
 //!
 //! Owns: which streams are throttled, and this core's share of each broker's rates.
 //! Never: delays a follower for which the watermark waits; sends a message. Leaders also enforce the receiver's rate.
-//! Invariants: the shares of all cores add up to a rate, because every core derives them from the same image.
+//! Invariants: the shares of active followers add up to a rate, because every core derives them from the same image.
 //! Source: docs/design/replication.md#throttles, KIP-73, ADR-0044.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +55,7 @@ struct Bucket {
 /// The throttled streams of the whole cluster.
 #[derive(Debug, Default)]
 struct Survey {
-    /// The lowest rate of each gate, and the cores that send through it.
+    /// The lowest rate of each gate, and the cores that send through it to an active broker.
     gates: BTreeMap<Gate, (u64, BTreeSet<PeerCore>)>,
     streams: Vec<(PeerCore, Replica, Gate)>,
 }
@@ -102,9 +102,11 @@ impl Throttle {
         for (_, replica, gate) in survey.streams.iter().filter(|(core, ..)| *core == own) {
             self.streams.entry(*replica).or_default().insert(*gate);
         }
+        let used: BTreeSet<&Gate> = self.streams.values().flatten().collect();
         let gates = survey.gates.into_iter();
-        let buckets = gates.filter(|(_, (_, cores))| cores.contains(&own));
-        let buckets = buckets.map(|(gate, (rate, cores))| {
+        let buckets = gates.filter(|(gate, _)| used.contains(gate));
+        let buckets = buckets.map(|(gate, (rate, mut cores))| {
+            cores.insert(own);
             let (balance, at) = self
                 .buckets
                 .get(&gate)
@@ -153,8 +155,8 @@ impl Survey {
             survey.add_configured(image, topic, &rates);
         }
         debug_assert!(
-            survey.gates.values().all(|(_, cores)| !cores.is_empty()),
-            "a rate is divided among some cores"
+            survey.gates.is_empty() == survey.streams.is_empty(),
+            "a gate serves a stream"
         );
         survey
     }
@@ -193,12 +195,15 @@ impl Survey {
         debug_assert!(state.isr.contains(&broker), "a leader does not catch up");
         let shard = image.core_of(broker, tp)?;
         let behind = state.replicas.iter().filter(|one| !state.isr.contains(one));
-        for follower in behind.copied().filter(|one| image.is_active(*one)) {
+        for follower in behind.copied() {
             let gates = [Gate::From(broker), Gate::To(follower)].into_iter();
             for (gate, rate) in gates.filter_map(|gate| Some((gate, rate(follower, gate)?))) {
                 let (lowest, cores) = self.gates.entry(gate).or_insert((rate, BTreeSet::new()));
                 *lowest = rate.min(*lowest);
-                cores.insert(PeerCore { broker, shard });
+                // A fenced broker is usually down, and takes no share from the others. It may still copy, so it has a rate.
+                if image.is_active(follower) {
+                    cores.insert(PeerCore { broker, shard });
+                }
                 self.streams
                     .push((PeerCore { broker, shard }, (tp, follower), gate));
             }

@@ -107,8 +107,6 @@ fn replica_that_has_diverged_says_so() {
 fn throttle_is_a_reason_for_a_returning_replica_but_not_for_a_move() {
     let mut trio = Trio::new();
     trio.lose(2);
-    // No throttle applies to a fenced broker, so its link must have closed before the writes.
-    trio.pass(6_000);
     trio.throttle("follower", (2, 1_000), "*");
     trio.fill(0);
     trio.regain(2);
