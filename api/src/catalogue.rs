@@ -28,6 +28,9 @@ pub trait Catalogue: Send + Sync {
     /// The topics that this mirror fills.
     fn mirrored(&self, mirror: &str) -> Vec<MirroredTopic>;
 
+    /// The topics that take dead letters, in name order.
+    fn dead_letter_topics(&self) -> Vec<TopicView>;
+
     /// The broker and the core that lead a partition; `shards` counts the cores of a broker outside a cluster. A hint: any
     /// core passes a command on.
     fn owner(&self, partition: TopicPartition, shards: u16) -> Option<(BrokerId, ShardId)>;

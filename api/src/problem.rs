@@ -366,6 +366,10 @@ problems! {
     QUEUE_UNCONFIRMED = "RMQ-8005" 503 "the change of the queue was not confirmed",
         "its state could not be stored on enough replicas; the change may still take effect",
         "look at `rapidmq cluster status`; records that were not settled are delivered again";
+    /// Kafka clients are members of the share group.
+    QUEUE_HAS_MEMBERS = "RMQ-8006" 409 "the queue has members",
+        "they may be working on records that the change would deliver again or skip",
+        "stop the workers of the group first; one that was killed counts until its session ends";
 }
 
 /// One occurrence of a problem.

@@ -37,6 +37,7 @@ use crate::health::Limits;
 use crate::history::History;
 use crate::mirrors::Mirrors;
 use crate::process;
+use crate::queues::survey::Queues;
 use crate::records::Hub;
 use crate::replication::watch::Watch;
 use crate::start::{GatewayConfig, Label};
@@ -75,6 +76,7 @@ pub(crate) struct Desk {
     pub(crate) alerts: Alerts,
     pub(crate) mirrors: Mirrors,
     pub(crate) trail: Trail,
+    pub(crate) queues: Queues,
     pub(crate) watch: Watch,
     pub(crate) game: Game,
     /// Held by a survey for the history.
@@ -129,6 +131,7 @@ impl Desk {
             alerts: Alerts::default(),
             mirrors: Mirrors::default(),
             trail: Trail::default(),
+            queues: Queues::default(),
             watch: Watch::default(),
             game: Game::default(),
             surveying: Rc::new(()),
@@ -280,6 +283,7 @@ impl Desk {
     /// Invalidates the cached survey.
     pub(crate) fn forget_tables(&self) {
         self.tables.forget();
+        self.queues.forget();
     }
 
     /// The topic of that name, regardless of rights.

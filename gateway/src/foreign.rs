@@ -10,7 +10,7 @@ use std::str::from_utf8;
 use crate::access::credential;
 use crate::grpc::metered::Lengths;
 use crate::query::{Query, decode_path, encode};
-use crate::{game, places, records, replication, socket};
+use crate::{deadletters, game, places, queues, records, replication, socket};
 
 /// Reads the first line as the parameters of an address, the second as a filter, the third as a cursor, the rest as a
 /// message of a socket, as a record, as a call of another broker, and as the headers with credentials.
@@ -32,6 +32,8 @@ pub fn read(data: &[u8]) {
     let again = decode_path(&encode(query));
     assert_eq!(again.as_deref(), Some(query), "an address keeps a name");
     records::check(filter, cursor, body);
+    queues::check(cursor);
+    deadletters::check(body);
     socket::check(body);
     game::check(body);
     replication::bulletin::check(body);

@@ -20,9 +20,12 @@ use serde_json::value::RawValue;
 use value::Form;
 
 pub(crate) use hub::Hub;
+pub(crate) use lens::Lens;
+pub(crate) use reading::{ANSWER_BYTES, Cursor, wait, write as write_cursor};
 pub(crate) use reading::{PARAMETERS as READ, Reading, UNPACKED_BYTES_MAX, fetch, parse, read};
 pub(crate) use searching::{PARAMETERS as SEARCH, search};
-pub(crate) use writing::{PARAMETERS as WRITE, write, write_lines};
+pub(crate) use value::bytes as value_bytes;
+pub(crate) use writing::{PARAMETERS as WRITE, Ready, store, write, write_lines};
 
 /// For the fuzzer: applies a filter to a record, and round-trips a cursor and a value.
 ///

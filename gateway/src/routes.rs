@@ -31,7 +31,7 @@ use crate::body::{self, Room};
 use crate::desk::Desk;
 use crate::metrics::{self, Form};
 use crate::query::{self, Query};
-use crate::{calls, clock, console, guard, health, process, records, replication};
+use crate::{calls, clock, console, guard, health, process, queues, records, replication};
 use table::{Handler, ROUTES, Route};
 
 /// How long a scrape waits for a survey. A stalled core must show up in the metrics, not block
@@ -40,6 +40,9 @@ const SURVEY_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Records may come without end there.
 const RECORDS: &str = "/v1/topics/{}/records";
+
+/// The paths of steady traffic, which must not cause a survey each.
+const TRAFFIC: [&str; 3] = [RECORDS, "/v1/queues/{}/{}/take", "/v1/queues/{}/{}/settle"];
 
 /// Upgrades a request to a WebSocket. It is passed in because sockets call the routes.
 type OpenSocket = fn(Rc<Visitor>, Request<Incoming>) -> Result<Response<Sent>, Problem>;
@@ -210,7 +213,7 @@ async fn carry_out(route: &Route, ask: Ask) -> Result<Answer, Problem> {
     if let (Some(action), Err(_)) = (route.action, &answer) {
         visitor.note(action, AuditResult::Failed, resource());
     }
-    if answer.is_ok() && !route.method.is_safe() && route.path != RECORDS {
+    if answer.is_ok() && !route.method.is_safe() && !TRAFFIC.contains(&route.path) {
         // The next read must show the change.
         visitor.desk.forget_tables();
     }
@@ -385,6 +388,8 @@ async fn scrape(ask: Ask) -> Result<Answer, Problem> {
     if let Some(all) = desk.state.catalogue() {
         listed.extend(replication::gauges(&all.replication(), pulse.as_deref()));
     }
+    let of_queues = timeout_at(deadline, Box::pin(queues::survey::gauges(&ask))).await;
+    listed.extend(of_queues.unwrap_or_default());
     let form = Form::of(&ask.accept);
     let page = metrics::write(
         (&families, &listed),

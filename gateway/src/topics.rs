@@ -47,7 +47,7 @@ pub(crate) fn is_dry_run(query: &Query) -> Result<bool, Problem> {
     flag(query, "dry_run")
 }
 
-fn flag(query: &Query, name: &str) -> Result<bool, Problem> {
+pub(crate) fn flag(query: &Query, name: &str) -> Result<bool, Problem> {
     match query.get(name) {
         None | Some("false") => Ok(false),
         Some("true") => Ok(true),

@@ -214,6 +214,10 @@ pub mod http {
     pub const FILTER_LETTERS_MAX: usize = 1_024;
     /// Searches at a time.
     pub const SEARCHES_MAX: usize = 4;
+    /// Commands about queues that one request has in flight. Several requests together stay below a core's queue of 256.
+    pub const QUEUE_ASKS_MAX: usize = 32;
+    /// Dead letters of one topic that a request counts or purges: about 2 MiB of memory, unless names are very long.
+    pub const DEAD_LETTERS_COUNTED_MAX: usize = 10_000;
     /// Backups at a time. A further one displaces the one that has been idle longest, which was probably killed.
     pub const BACKUPS_MAX: usize = 16;
     /// How long a backup may read nothing. A killed backup holds compaction back this long.

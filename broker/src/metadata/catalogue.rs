@@ -49,6 +49,14 @@ impl Catalogue for Image {
         topics.collect()
     }
 
+    fn dead_letter_topics(&self) -> Vec<TopicView> {
+        let topics = self.by_name.values().filter(|topic| {
+            let value = topic.configs.get("errors.deadletterqueue.group.enable");
+            value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+        });
+        topics.map(|topic| topic_view(self, topic)).collect()
+    }
+
     fn owner(&self, tp: TopicPartition, shards: u16) -> Option<(BrokerId, ShardId)> {
         let leader = self.partition(tp)?.leader?;
         let profile = self

@@ -19,6 +19,10 @@ pub(crate) enum On {
     Topic,
     /// The group that is the first name in the path.
     Group,
+    /// The topic of a queue: the first name in the path.
+    QueueTopic,
+    /// The group of a queue: the last name in the path.
+    QueueGroup,
     /// The topic of the audit log.
     Audit,
 }
@@ -44,6 +48,8 @@ impl On {
             Self::Cluster => Resource::Cluster,
             Self::Topic => Resource::Topic(names.last().map_or("", String::as_str)),
             Self::Group => Resource::Group(names.first().map_or("", String::as_str)),
+            Self::QueueTopic => Resource::Topic(names.first().map_or("", String::as_str)),
+            Self::QueueGroup => Resource::Group(names.last().map_or("", String::as_str)),
             Self::Audit => Resource::Topic(AUDIT_TOPIC),
         }
     }
@@ -83,8 +89,8 @@ impl std::fmt::Display for Needs {
             Self::Right(operation, on) => {
                 let on = match on {
                     On::Cluster => "cluster",
-                    On::Topic => "topic",
-                    On::Group => "group",
+                    On::Topic | On::QueueTopic => "topic",
+                    On::Group | On::QueueGroup => "group",
                     On::Audit => AUDIT_TOPIC,
                 };
                 write!(f, "{operation} {on}")

@@ -345,6 +345,9 @@ impl Visitor {
                         group.topics().all(|topic| sees(Resource::Topic(topic)))
                     })
             }
+            "queues" => name.split_once('/').is_some_and(|(topic, group)| {
+                sees(Resource::Topic(topic)) && sees(Resource::Group(group))
+            }),
             _ => sees(Resource::Cluster),
         }
     }

@@ -213,7 +213,7 @@ fn note_process(desk: &Desk, second: i64, passed: Option<Duration>) {
     }
 }
 
-/// Records the series of topics and groups.
+/// Records the series of topics, groups and queues.
 async fn survey(desk: Rc<Desk>, second: i64, passed: Duration) {
     let _under_way = Rc::clone(&desk.surveying);
     let Ok(tables) = desk.survey().await else {
@@ -229,6 +229,10 @@ async fn survey(desk: Rc<Desk>, second: i64, passed: Duration) {
             let series = format!("groups/{name}/lag_seconds");
             history.put(&series, (second, seconds), time, Fold::Max);
         }
+    }
+    for (series, value) in Box::pin(desk.queues.series(&desk)).await {
+        let mut history = desk.history.borrow_mut();
+        history.put(&series, (second, seconds), real(value), Fold::Max);
     }
 }
 

@@ -90,6 +90,14 @@ pub(super) const RULES: &[Rule] = &[
         fix: "Check whether its consumers run, and add some if they do: /v1/groups/NAME",
     },
     Rule {
+        name: "RapidmqQueueHeldUp",
+        query: "rapidmq_queue_held_up_partitions > 0",
+        lasts: "5m",
+        severity: "warning",
+        summary: "The queue of {{ $labels.group }} on {{ $labels.topic }} is held up.",
+        fix: "Run rapidmq queue list: it names the bound that was reached, or why dead letters cannot be written.",
+    },
+    Rule {
         name: "RapidmqConnectionsRefused",
         query: "increase(rapidmq_connections_refused_total[5m]) > 0",
         lasts: "5m",

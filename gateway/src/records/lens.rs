@@ -19,7 +19,7 @@ use crate::topics;
 
 /// A reader's filter and output form.
 #[derive(Clone, Debug)]
-pub(super) struct Lens {
+pub(crate) struct Lens {
     filter: Filter,
     form: Form,
     /// A key that is equal for identical lenses.
@@ -27,11 +27,21 @@ pub(super) struct Lens {
 }
 
 /// A rendered record with its sort key.
-pub(super) struct Found {
+pub(crate) struct Found {
     pub(super) time: i64,
     pub(super) partition: PartitionId,
     pub(super) offset: Offset,
-    pub(super) shown: String,
+    pub(crate) shown: String,
+}
+
+impl Found {
+    /// The record with more fields, which are given as JSON text without braces.
+    pub(crate) fn with(&self, fields: &str) -> String {
+        format!(
+            "{{{fields},{}",
+            self.shown.strip_prefix('{').unwrap_or_default()
+        )
+    }
 }
 
 impl Lens {
@@ -39,7 +49,7 @@ impl Lens {
     ///
     /// # Errors
     /// One of them is not understood.
-    pub(super) fn read(query: &Query) -> Result<Self, Problem> {
+    pub(crate) fn read(query: &Query) -> Result<Self, Problem> {
         let form = match query.get("json") {
             None | Some("data") => Form::Data,
             Some("text") => Form::Text,
@@ -53,8 +63,13 @@ impl Lens {
         Ok(Self { filter, form, name })
     }
 
+    /// Whether a record is wanted.
+    pub(crate) fn takes(&self, record: &Record<'_>) -> bool {
+        self.filter.takes(record)
+    }
+
     /// The record, if it is wanted.
-    pub(super) fn show(
+    pub(crate) fn show(
         &self,
         partition: PartitionId,
         record: &Record<'_>,

@@ -59,7 +59,7 @@ const AT_ONCE_BYTES: usize = 32 << 10;
 /// Bytes that the records of a batch may decompress to.
 pub(crate) const UNPACKED_BYTES_MAX: usize = 64 << 20;
 /// Bytes of records, unpacked, after which other partitions have their turn in the next answer.
-const ANSWER_BYTES: usize = 8 << 20;
+pub(crate) const ANSWER_BYTES: usize = 8 << 20;
 /// Bytes that are fetched of a partition, however many there are.
 const FETCH_BYTES_MIN: usize = 64 << 10;
 
@@ -292,7 +292,7 @@ impl Reading {
     }
 }
 
-fn wait(ask: &Ask) -> Result<Duration, Problem> {
+pub(crate) fn wait(ask: &Ask) -> Result<Duration, Problem> {
     let Some(text) = ask.query.get("wait") else {
         return Ok(Duration::ZERO);
     };
@@ -369,7 +369,7 @@ pub(crate) fn parse(text: &str) -> Result<Cursor, Problem> {
     })
 }
 
-pub(super) fn write(cursor: &Cursor) -> String {
+pub(crate) fn write(cursor: &Cursor) -> String {
     let places = cursor.iter();
     let places: Vec<String> = places
         .map(|(at, offset)| format!("{at}:{offset}"))

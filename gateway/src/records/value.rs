@@ -72,7 +72,7 @@ pub(super) fn show(bytes: Option<&[u8]>, form: Form) -> String {
 ///
 /// # Errors
 /// The type is unknown, or the base64 is invalid.
-pub(super) fn bytes(value: &RawValue) -> Result<Option<Vec<u8>>, Problem> {
+pub(crate) fn bytes(value: &RawValue) -> Result<Option<Vec<u8>>, Problem> {
     let text = value.get();
     if text == "null" {
         return Ok(None);

@@ -93,11 +93,11 @@ struct Header {
 }
 
 /// A record in bytes, and where it goes.
-struct Ready {
-    partition: PartitionId,
-    key: Option<Vec<u8>>,
-    value: Option<Vec<u8>>,
-    headers: Vec<(String, Option<Vec<u8>>)>,
+pub(crate) struct Ready {
+    pub(crate) partition: PartitionId,
+    pub(crate) key: Option<Vec<u8>>,
+    pub(crate) value: Option<Vec<u8>>,
+    pub(crate) headers: Vec<(String, Option<Vec<u8>>)>,
 }
 
 type Stored = Result<(PartitionId, u64, i64), Problem>;
@@ -331,7 +331,7 @@ fn choose(
 }
 
 /// Stores the records of one partition as one batch: offset of the first, and their time.
-async fn store(
+pub(crate) async fn store(
     cores: &Cores,
     (topic, partition, acks): (&TopicView, PartitionId, Acks),
     records: impl Iterator<Item = &Ready>,

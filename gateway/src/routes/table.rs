@@ -15,7 +15,9 @@ use super::{explain, list_events, scrape};
 use crate::access::{Needs, On};
 use crate::answer::Answer;
 use crate::ask::Ask;
+use crate::deadletters::{self, replay};
 use crate::mirrors::requests as mirrors;
+use crate::queues::{self, changing, settling, taking};
 use crate::replication::{self, elections, levels, moves, stop};
 use crate::security::{acls, audit, roles, tokens, users};
 use crate::topics::CHANGE;
@@ -89,6 +91,24 @@ const SEE_GROUP: Needs = Needs::Right(Operation::Describe, On::Group);
 const READ_GROUP: Needs = Needs::Right(Operation::Read, On::Group);
 const DELETE_GROUP: Needs = Needs::Right(Operation::Delete, On::Group);
 const DELETE_OFFSETS: Needs = Needs::Both(&DELETE_GROUP, &READ_TOPIC);
+const SEE_QUEUE_TOPIC: Needs = Needs::Right(Operation::Describe, On::QueueTopic);
+const READ_QUEUE_TOPIC: Needs = Needs::Right(Operation::Read, On::QueueTopic);
+const SEE_QUEUE: Needs = Needs::Both(
+    &Needs::Right(Operation::Describe, On::QueueGroup),
+    &SEE_QUEUE_TOPIC,
+);
+const READ_QUEUE: Needs = Needs::Both(
+    &Needs::Right(Operation::Read, On::QueueGroup),
+    &READ_QUEUE_TOPIC,
+);
+const ALTER_QUEUE: Needs = Needs::Both(
+    &Needs::Right(Operation::AlterConfigs, On::QueueGroup),
+    &SEE_QUEUE_TOPIC,
+);
+const DELETE_QUEUE: Needs = Needs::Both(
+    &Needs::Right(Operation::Delete, On::QueueGroup),
+    &READ_QUEUE_TOPIC,
+);
 const BACK_UP_TOPIC: Needs = Needs::Both(&ALTER_CLUSTER, &READ_TOPIC);
 const PLAY: Needs = Needs::Either(&ALTER_CLUSTER, &Needs::Chaos);
 const READ_AUDIT: Needs = Needs::Right(Operation::Read, On::Audit);
@@ -158,6 +178,17 @@ pub(super) const ROUTES: &[Route] = &[
     route!(DELETE "/v1/groups/{}" DELETE_GROUP CHANGE, groups::delete),
     route!(POST "/v1/groups/{}/offsets" READ_GROUP CHANGE, groups::moving::move_offsets),
     route!(DELETE "/v1/groups/{}/topics/{}" DELETE_OFFSETS CHANGE, groups::forget_topic),
+    route!(GET "/v1/queues" LOGIN queues::LIST, queues::list),
+    route!(GET "/v1/queues/{}/{}" SEE_QUEUE &[], queues::describe),
+    route!(PATCH "/v1/queues/{}/{}" ALTER_QUEUE CHANGE, changing::alter),
+    route!(DELETE "/v1/queues/{}/{}" DELETE_QUEUE CHANGE, changing::delete),
+    route!(POST "/v1/queues/{}/{}/start" READ_QUEUE CHANGE, changing::start),
+    route!(POST "/v1/queues/{}/{}/take" READ_QUEUE taking::PARAMETERS, taking::take),
+    route!(POST "/v1/queues/{}/{}/settle" READ_QUEUE &[], settling::settle),
+    route!(GET "/v1/dead-letters" LOGIN &[], deadletters::list),
+    route!(GET "/v1/dead-letters/{}" READ_TOPIC deadletters::READ, deadletters::read),
+    route!(POST "/v1/dead-letters/{}/replay" READ_TOPIC deadletters::CHANGE, replay::replay),
+    route!(POST "/v1/dead-letters/{}/purge" READ_TOPIC deadletters::CHANGE, deadletters::purge),
     route!(GET "/v1/mirrors" ALTER_CLUSTER &[], now mirrors::list),
     route!(POST "/v1/mirrors" ALTER_CLUSTER &[], mirrors::create, "CREATE_MIRROR"),
     route!(GET "/v1/mirrors/{}" ALTER_CLUSTER &[], now mirrors::describe),

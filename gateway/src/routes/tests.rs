@@ -61,6 +61,7 @@ fn every_path_is_documented_with_its_parameters() {
     for route in ROUTES.iter().filter(|route| !OWN.contains(&route.path)) {
         let path = route
             .path
+            .replacen("queues/{}/{}", "queues/TOPIC/GROUP", 1)
             .replacen("{}", "NAME", 1)
             .replacen("members/{}", "members/USER", 1)
             .replacen("{}", "TOPIC", 1);

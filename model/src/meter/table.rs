@@ -267,6 +267,41 @@ pub const GROUP_LAG: &Metric = &surveyed(
     &["group", "topic"],
     "Records between a group's committed offsets and the end of a topic. The 2,000 groups that are furthest behind have rows of their own.",
 );
+/// Records that wait for a worker.
+pub const QUEUE_READY: &Metric = &surveyed(
+    "rapidmq_queue_ready_records",
+    (Kind::Gauge, Unit::Count, Board::Groups),
+    &["group", "topic"],
+    "Records that a queue can hand out now. The 2,000 longest queues have rows of their own.",
+);
+/// Records in hand.
+pub const QUEUE_LOCKED: &Metric = &surveyed(
+    "rapidmq_queue_locked_records",
+    (Kind::Gauge, Unit::Count, Board::Groups),
+    &["group", "topic"],
+    "Records that the workers of a queue hold.",
+);
+/// Records in a back-off.
+pub const QUEUE_BACKING_OFF: &Metric = &surveyed(
+    "rapidmq_queue_backing_off_records",
+    (Kind::Gauge, Unit::Count, Board::Groups),
+    &["group", "topic"],
+    "Records of a queue that wait for their next try.",
+);
+/// Dead letters on their way.
+pub const QUEUE_LETTERS_WAITING: &Metric = &surveyed(
+    "rapidmq_queue_dead_letters_waiting",
+    (Kind::Gauge, Unit::Count, Board::Groups),
+    &["group", "topic"],
+    "Records that a queue has given up, and whose dead letter is not durable yet.",
+);
+/// Queues with a problem.
+pub const QUEUE_HELD_UP: &Metric = &surveyed(
+    "rapidmq_queue_held_up_partitions",
+    (Kind::Gauge, Unit::Count, Board::Groups),
+    &["group", "topic"],
+    "Partitions in which a queue has reached a bound or cannot write its dead letters.",
+);
 /// Whether a broker serves.
 pub const CLUSTER_ACTIVE: &Metric = &surveyed(
     "rapidmq_cluster_broker_active",
@@ -355,6 +390,11 @@ pub fn surveys() -> impl Iterator<Item = &'static Metric> {
         TOPIC_APPENDED_BYTES,
         TOPIC_FETCHED_BYTES,
         GROUP_LAG,
+        QUEUE_READY,
+        QUEUE_LOCKED,
+        QUEUE_BACKING_OFF,
+        QUEUE_LETTERS_WAITING,
+        QUEUE_HELD_UP,
         CLUSTER_ACTIVE,
         CLUSTER_CONTROLLER,
         CLUSTER_LEADERS,
