@@ -18,6 +18,7 @@ mod cluster;
 mod configuration;
 pub(crate) mod consume;
 pub(crate) mod context;
+mod dlq;
 pub(crate) mod doctor;
 pub(crate) mod explore;
 pub(crate) mod format;
@@ -30,6 +31,7 @@ mod mirror;
 pub(crate) mod offsets;
 pub(crate) mod output;
 pub(crate) mod produce;
+mod queue;
 pub(crate) mod quota;
 pub(crate) mod records;
 mod remedy;
@@ -95,6 +97,12 @@ enum Verb {
     /// List and describe consumer groups.
     #[command(subcommand)]
     Group(group::Verb),
+    /// Use topics as queues: list, set up, take from, move and delete them.
+    #[command(subcommand)]
+    Queue(queue::Verb),
+    /// List, show, replay and purge the dead letters of queues.
+    #[command(subcommand)]
+    Dlq(dlq::Verb),
     /// List, describe and abort transactions.
     #[command(subcommand)]
     Txn(txn::Verb),
@@ -200,6 +208,8 @@ fn carry_out(cli: &Cli) -> Result<(), Failure> {
         Verb::Consume(args) => consume::run(args),
         Verb::Cat(args) => cat::run(args),
         Verb::Group(verb) => group::run(verb),
+        Verb::Queue(verb) => queue::run(verb),
+        Verb::Dlq(verb) => dlq::run(verb),
         Verb::Txn(verb) => txn::run(verb),
         Verb::Mirror(verb) => mirror::run(verb),
         Verb::Quota(verb) => quota::run(verb),

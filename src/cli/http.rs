@@ -214,6 +214,16 @@ impl Http {
         )
     }
 
+    /// Sends a PATCH request.
+    ///
+    /// # Errors
+    /// As [`Self::get`].
+    pub(crate) fn patch(&self, path: &str, body: &Value) -> Result<Value, Failure> {
+        let request = self.logged_in(self.agent.patch(self.url(path))).config();
+        let request = request.timeout_global(Some(PATIENCE)).build();
+        self.read(request.send(body.to_string()))
+    }
+
     /// As [`Self::post`], from one broker to another: with a shorter timeout, and without a proxy.
     ///
     /// # Errors
