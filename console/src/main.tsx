@@ -27,6 +27,8 @@ const page = (path: string, component: RouteComponent) => createRoute({ getParen
 const tree = root.addChildren([
   page('/', Overview), page('/latency', Latency), page('/topics', Topics), page('/topics/$topic', Topic), page('/groups', Groups),
   page('/groups/$group', Group), page('/cores', later(() => import('./pages/Cores'), 'Cores')), page('/alerts', later(() => import('./pages/Alerts'), 'Alerts')), page('/doctor', later(() => import('./pages/Doctor'), 'Doctor')), page('/bench', later(() => import('./pages/Bench'), 'Bench')), page('/events', later(() => import('./pages/Events'), 'Events')), page('/configuration', later(() => import('./pages/Configuration'), 'Configuration')), page('/api', later(() => import('./pages/Api'), 'Api')),
+  page('/queues', later(() => import('./pages/Queues'), 'Queues')), page('/queues/$topic/$group', later(() => import('./pages/Queue'), 'Queue')),
+  page('/dead-letters', later(() => import('./pages/DeadLetters'), 'DeadLetters')), page('/dead-letters/$topic', later(() => import('./pages/DeadLetters'), 'DeadLetterTopic')),
   page('/cluster', later(() => import('./pages/Cluster'), 'Cluster')), page('/game-day', later(() => import('./pages/GameDay'), 'GameDay')),
   page('/security', later(() => import('./pages/Security'), 'Security')),
 ])
