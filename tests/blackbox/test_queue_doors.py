@@ -132,7 +132,7 @@ def test_each_verdict_has_its_effect_and_one_held_record_stops_no_other(port):
     assert (state["ready"], state["locked"], state["backing_off"], state["unfinished"], state["partitions"][0]["start"]) == (0, 3, 1, 4, 0)
     assert [state["counters"][name] for name in ("accepted", "released", "rejected")] == [1, 2, 1]
     wait_until("it is listed", lambda: [one["locked"] for one in valid("Queues", port.get("/v1/queues?topic=verdicts"))["items"]] == [3])
-    wait_until("it is measured", lambda: 'rapidmq_queue_locked_records{group="verdicts-workers",topic="verdicts"} 3' in port.get("/metrics"))
+    wait_until("it is measured", lambda: 'rapidmq_group_queue_locked_records{group="verdicts-workers",topic="verdicts"} 3' in port.get("/metrics"))
 
 
 def test_a_receipt_of_an_earlier_delivery_settles_nothing(port):

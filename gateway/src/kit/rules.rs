@@ -91,7 +91,7 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "RapidmqQueueHeldUp",
-        query: "rapidmq_queue_held_up_partitions > 0",
+        query: "rapidmq_group_queue_held_up_partitions > 0",
         lasts: "5m",
         severity: "warning",
         summary: "The queue of {{ $labels.group }} on {{ $labels.topic }} is held up.",

@@ -37,9 +37,10 @@ pub(crate) const PARAMETERS: &[&str] = &["max", "wait", "lock", "json"];
 
 /// Partitions that a worker waits on at once. It finds work in the others at its next look.
 const WAITING_MAX: usize = 64;
-/// The longest time between two looks at all partitions. A worker that two partitions wake takes from one, so the other's
-/// work may have lost its wake-up.
+/// The time between two looks if it does not wait on all partitions.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
+/// The same if it does. The topic may get more.
+const RENEWAL_PAUSE: Duration = Duration::from_secs(10);
 /// The pause after a wait that failed. The next look reports the error.
 const ERROR_PAUSE: Duration = Duration::from_millis(100);
 
@@ -113,7 +114,11 @@ impl Take<'_> {
             if !self.records.is_empty() || left.is_zero() {
                 return Ok(());
             }
-            woken = self.wait(&topic, &partitions, left.min(LOOK_PAUSE)).await;
+            let pause = match partitions.len().min(WAITING_MAX) == topic.partitions.len() {
+                true => RENEWAL_PAUSE,
+                false => LOOK_PAUSE,
+            };
+            woken = self.wait(&topic, &partitions, left.min(pause)).await;
         }
     }
 

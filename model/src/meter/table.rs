@@ -269,35 +269,35 @@ pub const GROUP_LAG: &Metric = &surveyed(
 );
 /// Records that wait for a worker.
 pub const QUEUE_READY: &Metric = &surveyed(
-    "rapidmq_queue_ready_records",
+    "rapidmq_group_queue_ready_records",
     (Kind::Gauge, Unit::Count, Board::Groups),
     &["group", "topic"],
     "Records that a queue can hand out now. The 2,000 longest queues have rows of their own.",
 );
 /// Records in hand.
 pub const QUEUE_LOCKED: &Metric = &surveyed(
-    "rapidmq_queue_locked_records",
+    "rapidmq_group_queue_locked_records",
     (Kind::Gauge, Unit::Count, Board::Groups),
     &["group", "topic"],
     "Records that the workers of a queue hold.",
 );
 /// Records in a back-off.
 pub const QUEUE_BACKING_OFF: &Metric = &surveyed(
-    "rapidmq_queue_backing_off_records",
+    "rapidmq_group_queue_backing_off_records",
     (Kind::Gauge, Unit::Count, Board::Groups),
     &["group", "topic"],
     "Records of a queue that wait for their next try.",
 );
 /// Dead letters on their way.
 pub const QUEUE_LETTERS_WAITING: &Metric = &surveyed(
-    "rapidmq_queue_dead_letters_waiting",
+    "rapidmq_group_queue_dead_letters_waiting",
     (Kind::Gauge, Unit::Count, Board::Groups),
     &["group", "topic"],
     "Records that a queue has given up, and whose dead letter is not durable yet.",
 );
 /// Queues with a problem.
 pub const QUEUE_HELD_UP: &Metric = &surveyed(
-    "rapidmq_queue_held_up_partitions",
+    "rapidmq_group_queue_held_up_partitions",
     (Kind::Gauge, Unit::Count, Board::Groups),
     &["group", "topic"],
     "Partitions in which a queue has reached a bound or cannot write its dead letters.",
