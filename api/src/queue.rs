@@ -61,7 +61,7 @@ pub enum QueueCommand {
     },
     /// Names the topics that may have queues, as far as the caller may see them. Any broker knows them.  Reply: [`QueueReply::Topics`].
     Topics,
-    /// Creates a queue at an offset, or begins it anew there, which voids all locks. The offset is brought into the range of
+    /// Creates a queue at an offset, or begins it anew there, which voids all locks and keeps waiting dead letters. The offset is brought into the range of
     /// the partition. The front end checks that the group has no members.  Reply: [`QueueReply::Started`].
     SetStart {
         /// The queue.
@@ -424,6 +424,24 @@ impl QueueCommand {
 }
 
 impl QueueReply {
+    /// A reply of the same kind with an error.
+    #[must_use]
+    pub fn failed(&self, error: QueueError) -> Self {
+        match self {
+            Self::Acquired(_) => Self::Acquired(Err(error)),
+            Self::Woken(_) => Self::Woken(Err(error)),
+            Self::Settled(_) => Self::Settled(Err(error)),
+            Self::Left(_) => Self::Left(Err(error)),
+            Self::Described(_) => Self::Described(Err(error)),
+            Self::Listed(_) => Self::Listed(Err(error)),
+            Self::Topics(_) => Self::Topics(Err(error)),
+            Self::Started(_) => Self::Started(Err(error)),
+            Self::Deleted(_) => Self::Deleted(Err(error)),
+            Self::Requeued(_) => Self::Requeued(Err(error)),
+            Self::Finished(_) => Self::Finished(Err(error)),
+        }
+    }
+
     /// Its error, if it has one.
     #[must_use]
     pub fn error(&self) -> Option<&QueueError> {

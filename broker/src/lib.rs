@@ -21,6 +21,7 @@ pub mod metadata;
 pub mod partition;
 pub mod peer;
 pub mod ports;
+pub mod queue;
 pub mod quota;
 pub mod router;
 pub mod security;

@@ -14,6 +14,7 @@ mod commit;
 mod compare;
 mod confirm;
 mod control;
+mod dead_letters;
 mod departures;
 mod directory;
 mod elections;
@@ -39,6 +40,7 @@ mod producer_ids;
 mod proposals;
 mod pulls;
 mod push;
+mod queue_settings;
 mod queues;
 mod quotas;
 mod reconcile;
@@ -201,6 +203,10 @@ enum Due {
     Verdict(BrokerId),
     /// Clients no longer hear of a fenced broker.
     Unlisting(BrokerId),
+    /// Queues have work.
+    Queues,
+    /// A lock, a pause or a wait ends in the queues of this log.
+    Queue(LogId),
     /// The orderly stop begins.
     Stop,
 }
@@ -221,6 +227,7 @@ pub struct Shard {
     errands: Errands,
     joins: Joins,
     relays: Relays,
+    queues: queues::Queues,
     marker_hold: Option<TimerId>,
     calls: calls::Calls,
     deadlines: Deadlines<Due>,
@@ -276,6 +283,7 @@ impl Shard {
             errands: Errands::default(),
             joins: Joins::default(),
             relays: Relays::default(),
+            queues: queues::Queues::default(),
             marker_hold: None,
             calls: calls::Calls::default(),
             deadlines: Deadlines::default(),
@@ -475,6 +483,8 @@ impl Shard {
                 Due::PeerRound => self.begin_peer_round(),
                 Due::Verdict(broker) => self.end_wait(broker),
                 Due::Unlisting(broker) => self.unlist(broker),
+                Due::Queues => self.serve_queues(now),
+                Due::Queue(log) => self.expire_queue_timer(log),
                 Due::Stop => self.begin_stop(now),
             }
         }

@@ -1,4 +1,4 @@
-//! Records of groups and transactions, as they come out of `__consumer_offsets` and `__transaction_state`.
+//! Records of groups, transactions and queues, as they come out of `__consumer_offsets`, `__transaction_state` and side logs.
 //!
 //! Owns: the promises of both coordinators about arbitrary keys and values.
 //! Never: checks the resulting state.
@@ -60,6 +60,26 @@ pub fn run(data: &[u8]) {
     live(Host::new(Groups::new(groups, 1)), data);
     let transactions = TransactionConfig::default();
     live(Host::new(Transactions::new(transactions)), data);
+    replay_queues(data);
+}
+
+/// The same records as those of a side log.
+fn replay_queues(mut data: &[u8]) {
+    let now = Now {
+        instant: Instant::from_nanos(1),
+        wall: Timestamp::from_millis(1_700_000_000_000),
+    };
+    let mut replay = broker::queue::records::Replay::default();
+    while let Some((&flags, rest)) = data.split_first() {
+        data = rest;
+        let (key, value) = (take_field(&mut data), take_field(&mut data));
+        if replay
+            .apply(now, key, (flags & 1 == 0).then_some(value))
+            .is_err()
+        {
+            return;
+        }
+    }
 }
 
 fn live<G: Guest>(mut host: Host<G>, mut data: &[u8]) {

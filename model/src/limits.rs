@@ -267,7 +267,7 @@ pub mod queue {
     pub const DEAD_LETTERS_MAX: u64 = 1_000;
     /// Batches of dead letters that one core has on their way.
     pub const ERRANDS_MAX: usize = 64;
-    /// Commands that wait in the queues of one partition, for work, a read or a write.
+    /// Commands that wait for work in one queue; also those that wait for the load or the writes of one partition.
     pub const WAITERS_MAX: usize = 16_384;
     /// Bytes of a worker's reason for a rejection, and of its client name. Both stay in memory until the dead letter is durable.
     pub const WHY_BYTES_MAX: usize = 512;

@@ -7,7 +7,8 @@
 
 use std::num::NonZeroU64;
 
-use api::metadata::ConfigType;
+use api::error::MetadataError;
+use api::metadata::{ConfigType, check_topic_name};
 use model::batch::{Compression, Packing};
 use model::limits;
 use storage::{Compaction, Durability, LogConfig};
@@ -175,6 +176,33 @@ impl Values<'_> {
 pub fn is_enabled(image: &Image, config: &BrokerConfig, name: &str) -> bool {
     let value = broker_text(image, config, name);
     value.and_then(|text| boolean(&text)).unwrap_or(false)
+}
+
+/// Checks that a topic of this name may take dead letters.
+///
+/// # Errors
+/// [`MetadataError::InvalidConfig`] with the rule and the fix.
+pub fn check_dead_letter_name(
+    image: &Image,
+    config: &BrokerConfig,
+    name: &str,
+) -> Result<(), MetadataError> {
+    debug_assert!(!name.is_empty(), "an empty name means no dead letters");
+    let key = "errors.deadletterqueue.topic.name.prefix";
+    let prefix = broker_text(image, config, key).unwrap_or_default();
+    let why = match check_topic_name(name) {
+        Err(error) => error.to_string(),
+        Ok(()) if name.starts_with("__") => {
+            "names that begin with __ belong to the broker; fix: choose another".to_owned()
+        }
+        Ok(()) if name.starts_with(&prefix) => return Ok(()),
+        Ok(()) => format!(
+            "its name must begin with {prefix}; fix: use {prefix}{name}, or change the broker's {key}"
+        ),
+    };
+    Err(MetadataError::InvalidConfig(format!(
+        "{name} cannot be a dead-letter topic: {why}"
+    )))
 }
 
 /// The value of a broker key that holds a number.

@@ -45,6 +45,8 @@ pub(super) enum Purpose {
     Join(LogId, Identity),
     /// The coordinator of this partition wants a marker.
     Marker(TopicPartition, Marked),
+    /// A queue writes dead letters to this topic.
+    DeadLetters(super::dead_letters::Letters, model::ids::TopicId),
     /// One attempt at a guest's command.
     Relay(Origin),
     /// The errand of another broker.
@@ -108,7 +110,10 @@ impl Shard {
     /// Sends a command of the shard itself to the leader of its partition.
     pub(super) fn ask(&mut self, now: Now, purpose: Purpose, command: Command) {
         debug_assert!(
-            matches!(purpose, Purpose::Join(..) | Purpose::Marker(..)),
+            matches!(
+                purpose,
+                Purpose::Join(..) | Purpose::Marker(..) | Purpose::DeadLetters(..)
+            ),
             "guests' commands are relayed"
         );
         let leader = self
@@ -302,6 +307,7 @@ impl Shard {
         match purpose {
             Purpose::Join(log, producer) => self.joined(now, (log, producer), &answer),
             Purpose::Marker(_, marked) => self.marked(now, &marked, answer),
+            Purpose::DeadLetters(letters, topic) => self.mailed(now, (letters, topic), answer),
             Purpose::Relay(origin) => self.relayed(now, origin, answer),
             Purpose::Served(asker, errand) => {
                 let own = self.errands.served.remove(&(errand.from, errand.number));

@@ -198,6 +198,9 @@ impl Shard {
     }
 
     fn queue_fetches(&mut self, log: LogId, wakes: impl Fn(FetchNeed) -> bool) {
+        if self.queues.is_active {
+            self.stir_queues(log);
+        }
         let Some(waiters) = waiters_of(&mut self.directory, &mut self.peers, log) else {
             return;
         };

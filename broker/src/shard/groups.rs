@@ -14,7 +14,7 @@ use model::ids::{PartitionId, TopicId, TopicPartition};
 use model::time::Now;
 
 use super::proposals::Pending;
-use super::{Shard, notary};
+use super::{Shard, notary, queues};
 use crate::config::BrokerConfig;
 use crate::coordinator::{Output, Place, Topics, TopicsVersion, WriteId, batch_of};
 use crate::metadata::{
@@ -232,6 +232,7 @@ impl Shard {
         );
         self.abandon_joins();
         self.abandon_relays(now);
+        self.abandon_queues(now);
         self.groups.unload_all();
         self.transactions.unload_all();
         self.react(now);
@@ -245,12 +246,13 @@ impl Shard {
     pub(super) fn handle_internal_append(&mut self, now: Now, serial: u64) {
         let write = WriteId(serial);
         debug_assert!(
-            write.series() <= notary::SERIES,
+            write.series() <= notary::SERIES || write.series() == queues::SERIES,
             "the write has a known owner"
         );
         match write.series() {
             0 => self.groups.handle_written(now, write),
             notary::SERIES => self.handle_notarised(now, write, Ok(())),
+            queues::SERIES => self.handle_queues_written(now, write),
             _ => self.transactions.handle_written(now, write),
         }
     }
@@ -258,12 +260,14 @@ impl Shard {
     pub(super) fn fail_internal_append(&mut self, now: Now, serial: u64) {
         let write = WriteId(serial);
         debug_assert!(
-            write.series() <= notary::SERIES,
+            write.series() <= notary::SERIES || write.series() == queues::SERIES,
             "the write has a known owner"
         );
         match write.series() {
             0 => self.groups.handle_not_written(now, write),
             notary::SERIES => self.handle_notarised(now, write, Err(AuditError::Unavailable)),
+            // The queues were unloaded with the leadership.
+            queues::SERIES => {}
             _ => self.transactions.handle_not_written(now, write),
         }
     }

@@ -23,6 +23,7 @@ impl Shard {
         let Some(end) = self.directory.get(log).map(|led| led.epoch_start) else {
             return;
         };
+        self.take_over_queues(tp);
         match self.image.topic(tp.topic).map(|topic| topic.name.as_str()) {
             Some(OFFSETS_TOPIC) => self.groups.take_over(tp, log, end),
             Some(TRANSACTIONS_TOPIC) => self.transactions.take_over(tp, log, end),
@@ -40,7 +41,7 @@ impl Shard {
         self.transactions.handle_readable(log);
     }
 
-    pub(super) fn leadership_ended(&mut self, _: Now, tp: TopicPartition) {
+    pub(super) fn leadership_ended(&mut self, now: Now, tp: TopicPartition) {
         debug_assert!(
             self.directory.log_of(tp).is_none(),
             "no request can follow the unloading"
@@ -48,6 +49,7 @@ impl Shard {
         if self.transactions.check(tp).is_ok() {
             self.forget_errands(|purpose| matches!(purpose, Purpose::Marker(of, _) if *of == tp));
         }
+        self.give_up_queues(now, tp);
         self.groups.unload(tp);
         self.transactions.unload(tp);
         self.abandon_joins();

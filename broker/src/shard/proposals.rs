@@ -55,6 +55,8 @@ pub(super) enum Pending {
     AuditHead,
     /// No request waits: whoever misses the side topic of this topic asks again.
     SideTopic(TopicId),
+    /// No request waits: a queue that misses this topic asks again.
+    DeadLetterTopic(String),
     Quotas(Origin, Vec<Planned<()>>),
     Users(Origin, Vec<Planned<()>>),
     Mirror(Origin),
@@ -262,6 +264,7 @@ impl Shard {
             | Pending::Invitation(_)
             | Pending::AclsDeleted(..)
             | Pending::SideTopic(_)
+            | Pending::DeadLetterTopic(_)
             | Pending::AuditHead => 1,
             Pending::Electing(_, Electing::Preferred(outcomes)) => outcomes.len(),
             Pending::Electing(..) => 1,
@@ -333,7 +336,7 @@ impl Shard {
                 self.reply(to, ClusterReply::Reassigned(Ok(results(planned, outcome))))
             }
             Pending::Duty(origin) => self.reply(origin, ClusterReply::DutySet(outcome())),
-            Pending::AuditHead | Pending::SideTopic(_) => {}
+            Pending::AuditHead | Pending::SideTopic(_) | Pending::DeadLetterTopic(_) => {}
             Pending::Level(origin) => self.reply(origin, ClusterReply::LevelRaised(outcome())),
             Pending::Mirror(origin) => self.reply(origin, ClusterReply::Mirrored(outcome())),
             Pending::Quorum(origin) => self.reply(origin, ClusterReply::Quorum(failed(outcome()))),

@@ -103,6 +103,7 @@ impl Shard {
             self.retry_subscriptions(now, None);
         }
         self.groups.guest_mut().topics_deleted(&deleted);
+        self.stir_all_queues();
         if let Some(guard) = &self.guard {
             guard.replace_image(image, changes);
             self.begin_weighing(now);

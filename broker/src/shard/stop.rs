@@ -51,6 +51,7 @@ impl Shard {
             return;
         }
         self.sign_chain(now);
+        self.finish_queues(now);
         self.phase.become_next(Phase::Stopping);
         debug_assert!(
             !self.store.is_shut_down(),

@@ -43,6 +43,8 @@ mod poll;
 #[cfg(test)]
 mod producers;
 #[cfg(test)]
+mod queues;
+#[cfg(test)]
 mod quotas;
 #[cfg(test)]
 mod replication;

@@ -47,6 +47,8 @@ pub(crate) struct Rig {
     pub(crate) proposals: VecDeque<Proposal>,
     pub(crate) replies: Vec<(Origin, Reply)>,
     pub(crate) applied: Vec<MetaIndex>,
+    /// Lines for the operator.
+    pub(crate) notices: Vec<String>,
     pub(crate) stops: usize,
     pub(crate) fatal: Option<Fatal>,
     /// Heap allocations of the shard so far.
@@ -100,6 +102,7 @@ impl Rig {
             proposals: VecDeque::new(),
             replies: Vec::new(),
             applied: Vec::new(),
+            notices: Vec::new(),
             stops: 0,
             fatal: None,
             allocations: 0,
@@ -121,6 +124,13 @@ impl Rig {
     /// The process dies and starts again from the disk.
     pub(crate) fn restart(&mut self) {
         self.restart_with(Hold::Nothing);
+    }
+
+    /// As [`Self::restart`], with a change of the metadata that only the new process sees.
+    pub(crate) fn restart_after(&mut self, command: &MetadataCommand) {
+        let index = MetaIndex::new(self.image.index().get() + 1);
+        self.image = Arc::new(StateMachine::apply(&self.image, index, command).0);
+        self.restart();
     }
 
     /// As [`Self::restart`], with I/O held back from the first moment.
@@ -346,9 +356,7 @@ impl Rig {
                 },
                 Output::Applied(index) => self.applied.push(index),
                 Output::Alarm(_) => {}
-                // The scrub reports damage as a notice.
-                Output::Peer(broker::peer::PeerOutput::Notice(_, line))
-                    if line.contains("scrub") => {}
+                Output::Peer(broker::peer::PeerOutput::Notice(_, line)) => self.notices.push(line),
                 Output::Peer(output) => panic!("a single broker has no peers: {output:?}"),
                 Output::Stopped => self.stops += 1,
             }

@@ -406,3 +406,18 @@ fn a_backup_waits_for_markers_that_are_on_their_way() {
     assert!(hold_markers(&mut rig, Some(5_000)));
     assert_eq!(read(&mut rig), [0]);
 }
+
+#[test]
+fn a_queue_of_committed_records_waits_for_open_transactions_and_passes_aborted_ones() {
+    let mut rig = rig();
+    rig.configure("share.auto.offset.reset", "earliest");
+    rig.configure("share.isolation.level", "read_committed");
+    let producer = begin(&mut rig);
+    write(&mut rig, producer, 0).unwrap();
+    rig.fill("t", 1);
+    assert_eq!(rig.take("a", 9), []);
+    let producer = end(&mut rig, producer, Wanted::Abort).unwrap();
+    write(&mut rig, producer, 0).unwrap();
+    end(&mut rig, producer, Wanted::Commit).unwrap();
+    assert_eq!(rig.take("a", 9), [(1, 1, 1), (3, 3, 1)]);
+}

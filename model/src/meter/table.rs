@@ -149,6 +149,32 @@ crate::meters! {
         delayed_late: Durations = "rapidmq_delayed_late_seconds" Seconds ["core"],
         /// Partitions whose delayed records stand still, because the log cannot be read or written.
         delayed_stalled: Gauge = "rapidmq_delayed_stalled_partitions" Count ["core"],
+        /// Queues that the core serves: one for each share group and partition.
+        queues: Gauge = "rapidmq_queues" Count ["core"],
+        /// Queues that are held up by waiting dead letters, damage or a full window. The log names the fix.
+        queues_held_up: Gauge = "rapidmq_queues_held_up" Count ["core"],
+        /// Records that queues can hand out now.
+        queue_ready: Gauge = "rapidmq_queue_ready_records" Count ["core"],
+        /// Records that workers hold.
+        queue_locked: Gauge = "rapidmq_queue_locked_records" Count ["core"],
+        /// Records that wait in queues for the end of a back-off.
+        queue_delayed: Gauge = "rapidmq_queue_delayed_records" Count ["core"],
+        /// Records that workers accepted.
+        queue_accepted: Counter = "rapidmq_queue_accepted_total" Count ["core"],
+        /// Records that came back for another try: released, or with an ended lock or connection.
+        queue_released: Counter = "rapidmq_queue_released_total" Count ["core"],
+        /// Records that workers rejected.
+        queue_rejected: Counter = "rapidmq_queue_rejected_total" Count ["core"],
+        /// Records that queues gave up at the delivery limit.
+        queue_exhausted: Counter = "rapidmq_queue_exhausted_total" Count ["core"],
+        /// Records that queues passed by because they had expired.
+        queue_expired: Counter = "rapidmq_queue_expired_total" Count ["core"],
+        /// Records that retention or a deletion removed before a queue had finished them.
+        queue_retention_lost: Counter = "rapidmq_queue_retention_lost_total" Count ["core"],
+        /// Dead letters that are not durable yet.
+        dead_letters_waiting: Gauge = "rapidmq_deadletters_waiting" Count ["core"],
+        /// Dead letters that became durable.
+        dead_letters_written: Counter = "rapidmq_deadletters_written_total" Count ["core"],
         /// Replicas with a hole whose last repair failed. The log names the range and the reason.
         unrepaired: Gauge = "rapidmq_unrepaired_replicas" Count ["core"],
         /// Samples of a follower's log that were compared with the leader's.

@@ -99,6 +99,9 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::topic("rapidmq.flush.interval.ms", Int, "10", "Age at which memory-durable data is written to the device, milliseconds.")
         .checked(Check::Range(*FLUSH_INTERVAL_MS.start() as i64, *FLUSH_INTERVAL_MS.end() as i64))
         .defaults_from(&[Synonym::same("rapidmq.flush.interval.ms")]),
+    KeyDef::topic("rapidmq.ttl.ms", Long, "-1", "Age at which queues pass a record by, milliseconds; -1 for never. Other consumers see it until retention removes it.")
+        .checked(Check::long_from(-1))
+        .defaults_from(&[Synonym::same("rapidmq.ttl.ms")]),
     KeyDef::topic("remote.copy.lag.bytes", Long, "-1", "Newer bytes behind a segment before it is copied to tiered storage. Without effect without tiered storage.")
         .checked(Check::long_from(-1)).stored()
         .defaults_from(&[Synonym::same("log.remote.copy.lag.bytes")]),

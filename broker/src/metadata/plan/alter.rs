@@ -72,6 +72,16 @@ fn plan_one(lookup: Lookup<'_>, wanted: &ConfigChange) -> Result<ConfigChange, M
         ConfigResource::Topic(name) => plan_topic(lookup, name, wanted),
         ConfigResource::Group(name) => {
             let present = lookup.image.group_configs(name);
+            for (key, _, value) in &wanted.changes {
+                let topic = value.as_deref().map(str::trim).unwrap_or_default();
+                if key == "errors.deadletterqueue.topic.name" && !topic.is_empty() {
+                    crate::metadata::settings::check_dead_letter_name(
+                        lookup.image,
+                        lookup.config,
+                        topic,
+                    )?;
+                }
+            }
             plan_named(
                 (name, present),
                 (group_keys(), unknown_group_config),
