@@ -4,7 +4,7 @@
 //! Never: names more than one partition, or knows the members of a group; any member id may take records.
 //! Invariants: every command has one reply of its own kind, except `CancelWait` and `Disconnect`, which have none. The
 //! commands of one caller for one partition take effect in the order in which they were sent.
-//! Source: docs/design/queues.md, ADR-0051; KIP-932, KIP-1206, KIP-1222.
+//! Source: docs/design/queues.md#commands, ADR-0051; KIP-932, KIP-1206, KIP-1222.
 
 use std::sync::Arc;
 

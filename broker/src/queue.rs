@@ -4,7 +4,7 @@
 //! Never: knows the metadata image, the members of a group, or who leads; the shard passes in a [`Context`].
 //! Invariants: Q1, one member at most holds a record. Q2, an acceptance is durable before it is answered. Q3, a record
 //! leaves a queue accepted, dead-lettered, or by a rule that has a counter. Q6, memory does not grow with the backlog.
-//! Source: docs/design/queues.md, ADR-0051; KIP-932, KIP-1191.
+//! Source: docs/design/queues.md#states, ADR-0051; KIP-932, KIP-1191.
 
 mod board;
 mod commands;

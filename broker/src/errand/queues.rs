@@ -3,7 +3,7 @@
 //! Owns: the order of their fields and the tags of their variants.
 //! Never: carries an instant, or a command that concerns a connection.
 //! Invariants: a tag keeps its meaning within a version.
-//! Source: docs/design/failover.md#errands, docs/design/queues.md.
+//! Source: docs/design/failover.md#errands, docs/design/queues.md#commands.
 
 use api::queue::{
     Acquire, AcquireMode, Acquired, AcquiredRange, QueueCommand, QueueCounters, QueueError,

@@ -107,6 +107,12 @@ impl Board {
         board
     }
 
+    /// Whether a queue waits for anything. The others need not hear of new metadata.
+    #[must_use]
+    pub fn is_watching(&self) -> bool {
+        !self.watching.is_empty()
+    }
+
     /// Notes that the log, the side log or the metadata may have changed.
     pub fn stir(&mut self) {
         self.touched.extend(self.watching.iter().cloned());

@@ -26,6 +26,8 @@ use crate::coordinator::Record;
 
 /// Updates between two snapshots. Each has a key of its own, which compaction keeps.
 const UPDATES_MAX: u16 = 256;
+/// Unconfirmed writes whose starts are remembered one by one.
+const STARTS_MAX: usize = 64;
 /// Runs that a queue may have although its core has too many, so that others cannot stop it.
 const OWN_RUNS: usize = 64;
 
@@ -339,11 +341,13 @@ impl Queue {
             ledger.starts.pop_front();
         }
         // A refused write is repeated under a higher number. Of many such, the lowest start is enough.
-        let crowded = (ledger.starts.len() > 64)
-            .then(|| ledger.starts.pop_back())
-            .flatten();
-        let start = crowded.map_or(window.start(), |(_, start)| start.min(window.start()));
-        ledger.starts.push_back((ledger.next_write, start));
+        if ledger.starts.len() > STARTS_MAX
+            && let Some(((_, newer), (_, older))) =
+                ledger.starts.pop_back().zip(ledger.starts.back_mut())
+        {
+            *older = newer.min(*older);
+        }
+        ledger.starts.push_back((ledger.next_write, window.start()));
         Record {
             key: records::key(&self.group, slot),
             value: Some(records::value(

@@ -173,7 +173,10 @@ impl Shard {
 
     /// Notes that the metadata has changed, or that there is room for an errand again.
     pub(super) fn stir_all_queues(&mut self) {
-        for log in self.queues.seats.keys().copied().collect::<Vec<_>>() {
+        let is_idle =
+            |seat: &Seat| matches!(&seat.stage, Stage::Served(board) if !board.is_watching());
+        let waiting = self.queues.seats.iter().filter(|(_, seat)| !is_idle(seat));
+        for log in waiting.map(|(log, _)| *log).collect::<Vec<_>>() {
             self.stir_queues(log);
         }
     }

@@ -460,3 +460,42 @@ fn the_topics_of_a_user_take_nothing_while_they_hold_too_many_bytes() {
     rig.pass(2 * SECOND);
     assert_eq!(rig.try_append("b"), Ok(()));
 }
+
+#[test]
+fn a_queue_needs_rights_on_its_group_and_its_topic_and_is_hidden_without() {
+    use api::{QueueCommand, QueueReply};
+    let ask = |rig: &mut Rig, command: QueueCommand| match rig.ask(command.into()) {
+        Reply::Queue(reply) => reply,
+        other => panic!("{other:?}"),
+    };
+    let is_denied = |reply: QueueReply| {
+        reply
+            .error()
+            .is_some_and(|error| error.class() == api::Class::Denied)
+    };
+    let acquire = crate::queues::acquire("a", 1);
+    let on_group = vec![Acl::allow("User:anna", Read, Resource::Group("g"))];
+    for half in [on_group.clone(), annas(Read, "t")] {
+        assert!(is_denied(ask(
+            &mut as_anna(half),
+            QueueCommand::Acquire(acquire.clone())
+        )));
+    }
+    let mut rig = as_anna([on_group, annas(Read, "t")].concat());
+    rig.take("a", 1);
+    assert!(is_denied(ask(
+        &mut rig,
+        QueueCommand::Delete(acquire.queue.clone())
+    )));
+    let list = QueueCommand::List {
+        topic: named("t"),
+        partition: acquire.queue.partition,
+    };
+    assert!(matches!(ask(&mut rig, list.clone()), QueueReply::Listed(Ok(all)) if all.len() == 1));
+    rig.commit(&MetadataCommand::DeleteAcls(vec![Acl::allow(
+        "User:anna",
+        Read,
+        Resource::Group("g"),
+    )]));
+    assert_eq!(ask(&mut rig, list), QueueReply::Listed(Ok(Vec::new())));
+}

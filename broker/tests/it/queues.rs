@@ -3,7 +3,7 @@
 //! Owns: the tests of handing out, settling, waiting and restarts; the helpers of all queue tests.
 //! Never: looks inside; asks by command and reads replies.
 //! Invariants: no clock, no thread, no sleep.
-//! Source: docs/design/queues.md.
+//! Source: docs/design/queues.md#proof.
 
 mod cluster;
 mod letters;
@@ -630,4 +630,93 @@ fn a_malformed_command_changes_nothing() {
         rig.queue(QueueCommand::Topics),
         QueueReply::Topics(Ok(Vec::new()))
     );
+}
+
+// Pulsar 23494: acknowledged records came again after a reload.
+#[test]
+fn a_compacted_side_log_gives_the_same_queue() {
+    let mut rig = rig(&[], &letters::GROUP);
+    rig.fill("t", 1_000);
+    rig.take("a", 600);
+    for at in 0..600 {
+        let why = Some(format!("{at:500}").into());
+        rig.decide("a", (at, at), Verdict::Reject { why });
+    }
+    // Each leadership begins with a snapshot of 330 KB, and updates follow.
+    for updates in (1..16).rev() {
+        rig.restart();
+        for _ in 0..=updates {
+            let (at, ..) = rig.take("a", 1)[0];
+            rig.decide("a", (at, at), Verdict::Accept);
+        }
+    }
+    rig.pass_ms(600_000);
+    assert!(rig.meters().store.compacted.get() > 0);
+    let before = rig.view();
+    rig.restart();
+    rig.pass_ms(1);
+    assert_eq!(before.lag, 865);
+    assert_eq!(rig.view(), before);
+}
+
+// NATS 6387: a record that was removed while it waited for its next delivery slowed the consumer for ever.
+#[test]
+fn a_record_that_is_deleted_during_its_back_off_leaves_the_queue() {
+    let mut rig = rig(&[], &[("rapidmq.retry.backoff.ms", "5000")]);
+    rig.fill("t", 2);
+    rig.take("a", 1);
+    rig.decide("a", (0, 0), RELEASE);
+    rig.delete_before(1);
+    rig.pass_ms(9_000);
+    assert_eq!(
+        (rig.take("a", 9), rig.view().counters.retention_lost),
+        (vec![(1, 1, 1)], 1)
+    );
+}
+
+#[test]
+fn an_unreadable_side_log_closes_the_queues_until_it_can_be_read() {
+    let mut rig = rig(&[], &[]);
+    rig.fill("t", 2);
+    rig.take("a", 1);
+    rig.decide("a", (0, 0), Verdict::Accept);
+    rig.control(CoreMessage::Shutdown);
+    rig.restart_with(Hold::Reads);
+    rig.disk.is_unreadable = true;
+    rig.release();
+    rig.pass_ms(9_000);
+    assert!(
+        rig.queue(QueueCommand::Acquire(acquire("a", 9)))
+            .error()
+            .is_some()
+    );
+    assert!(
+        rig.notices
+            .iter()
+            .any(|line| line.contains("queues of t/0 are closed"))
+    );
+    assert_eq!(rig.needed(), None);
+    rig.disk.is_unreadable = false;
+    rig.restart();
+    assert_eq!(rig.take("a", 9), [(1, 1, 1)]);
+}
+
+#[test]
+fn more_queues_than_one_turn_serves_are_all_durable_before_their_answers() {
+    let mut rig = rig(&[], &[]);
+    rig.take("a", 1);
+    let start = |group: u32| QueueCommand::SetStart {
+        queue: QueueKey {
+            group: group.to_string().into(),
+            ..key()
+        },
+        start: Offset::ZERO,
+    };
+    rig.crowd((0..600).map(|group| start(group).into()).collect());
+    rig.restart();
+    let listed = rig.queue(QueueCommand::List {
+        topic: named("t"),
+        partition: P0,
+    });
+    assert!(matches!(listed, QueueReply::Listed(Ok(all)) if all.len() == 601));
 }

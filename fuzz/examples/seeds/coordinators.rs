@@ -132,7 +132,28 @@ pub(crate) fn logs() -> Vec<Seed> {
         ("offset".to_owned(), offset),
         ("members".to_owned(), members),
         ("transaction".to_owned(), transaction),
+        ("queue".to_owned(), side_log()),
     ]
+}
+
+/// A snapshot and two updates, each with one run.  spec: docs/format.md#side-log-records
+fn side_log() -> Vec<u8> {
+    let letter = [&[3, 0][..], &[0; 8], b"\x01\x03\0\0\0why\0"].concat();
+    let states: [&[u8]; 3] = [&[1, 50, 0, 0, 0], &[2], &letter];
+    let record = |(slot, state): (u8, &[u8])| {
+        let span = [u64::from(slot) * 2, u64::from(slot) * 2 + 3].map(u64::to_le_bytes);
+        let value = [
+            &[1][..],
+            &[0; 100],
+            &[1, 0, 0, 0],
+            &span[0],
+            &span[1],
+            &[1, 0, 0],
+            state,
+        ];
+        encode(0, &[1, 1, 0, 0, 0, b'g', 0, slot, 0], &value.concat())
+    };
+    (0..).zip(states).flat_map(record).collect()
 }
 
 /// Scripts for the target `group_members`.

@@ -228,3 +228,36 @@ fn a_dead_letter_topic_needs_the_prefix() {
             .contains("fix: use dlq.orders")
     );
 }
+
+#[test]
+fn the_longest_reasons_of_all_records_in_hand_fit_the_side_log() {
+    let mut rig = rig(
+        &[],
+        &[GROUP[0], ("share.partition.max.record.locks", "5000")],
+    );
+    rig.fill("t", 5_000);
+    let long = "é".repeat(400);
+    rig.acquire(Acquire {
+        client: long.as_str().into(),
+        ..acquire("a", 5_000)
+    });
+    let reject = |at| Settlement {
+        first: Offset::new(at),
+        last: Offset::new(at),
+        deliveries: Some(1),
+        verdict: Verdict::Reject {
+            why: Some(format!("{at}{long}").into()),
+        },
+    };
+    let (ranges, strictness) = ((0..5_000).map(reject).collect(), Strictness::AllOrNothing);
+    let settled = rig.queue(QueueCommand::Settle(Settle {
+        queue: key(),
+        member: "a".into(),
+        ranges,
+        strictness,
+    }));
+    assert_eq!(settled.error(), None);
+    rig.pass_ms(60_000);
+    rig.restart();
+    assert_eq!(rig.view().dead_letters_waiting, 5_000);
+}

@@ -2,7 +2,7 @@
 //!
 //! Owns: the model, and the comparison after every step.
 //! Never: looks inside; asks by command and reads replies.
-//! Invariants: a seed repeats its steps. `RAPIDMQ_QUEUE_STEPS` sets their number.
+//! Invariants: a seed repeats its steps. `TEST_QUEUE_STEPS` sets their number.
 //! Source: docs/design/queues.md#proof.
 
 use std::collections::BTreeMap;
@@ -276,7 +276,7 @@ impl World {
     reason = "a soak sets the length, and a failure names its seed"
 )]
 fn a_queue_agrees_with_its_model_through_crashes() {
-    let steps = std::env::var("RAPIDMQ_QUEUE_STEPS").map_or(6_000, |text| text.parse().unwrap());
+    let steps = std::env::var("TEST_QUEUE_STEPS").map_or(6_000, |text| text.parse().unwrap());
     for seed in 0..u64::div_ceil(steps, STEPS_PER_SEED) {
         println!("seed {seed}");
         let mut rig = rig(&[], &GROUP);
