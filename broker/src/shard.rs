@@ -46,6 +46,7 @@ mod quotas;
 mod reconcile;
 mod relay;
 mod reports;
+mod retention;
 mod roles;
 mod sides;
 mod stop;
@@ -237,6 +238,7 @@ pub struct Shard {
     quotas: Rc<Ledger>,
     guard: Option<Rc<Guard>>,
     notary: Notary,
+    holding: retention::Holding,
     weighing: Weighing,
     prng: Prng,
     logins: Logins,
@@ -295,6 +297,7 @@ impl Shard {
             quotas: Rc::new(quotas),
             guard: guard.map(Rc::new),
             notary: Notary::default(),
+            holding: retention::Holding::default(),
             weighing: Weighing::default(),
             prng,
             logins,
@@ -538,6 +541,7 @@ impl Shard {
             StoreEvent::Advanced(log) => self.handle_advanced(now, log),
             StoreEvent::Readable(log) => self.handle_readable(log),
             StoreEvent::LogStartMoved(log) => self.handle_log_start_moved(now, log),
+            StoreEvent::StartOffered(log, start) => _ = self.handle_start_offered(now, log, start),
             StoreEvent::Cut(log) => self.subscribe(log),
             StoreEvent::Holed(log) => {
                 self.handle_holed(log);

@@ -60,6 +60,8 @@ pub struct LogConfig {
     pub is_delete_policy: bool,
     /// The compaction settings, if `cleanup.policy` includes `compact`.
     pub compaction: Option<Compaction>,
+    /// Whether the broker decides about each deletion: retention only offers a log start, with `StoreEvent::StartOffered`.
+    pub is_start_offered: bool,
 }
 
 /// The settings that decide when older records of a key are removed.
@@ -86,6 +88,7 @@ impl Default for LogConfig {
             retention_bytes: None,
             is_delete_policy: true,
             compaction: None,
+            is_start_offered: false,
         }
     }
 }

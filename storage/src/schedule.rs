@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use model::invariant;
 use model::limits::{JOURNAL_APPEND_BYTES_MAX, TAIL_FLUSH_BYTES};
+use model::offset::Offset;
 use model::time::Instant;
 
 use crate::config::StoreConfig;
@@ -50,6 +51,8 @@ pub enum StoreEvent {
     Readable(LogId),
     /// Retention or DeleteRecords moved the log start.
     LogStartMoved(LogId),
+    /// Retention would move the log start here, or leave it here. The broker may answer with `Store::retain_from`.
+    StartOffered(LogId, Offset),
     /// A truncation, a start-over or a skipped gap is complete and durable.
     Cut(LogId),
     /// A replicated log has a new hole, or the scrub has found one in a sole log.
@@ -395,7 +398,10 @@ impl Schedule {
                     replica.is_cutting = false;
                 }
             }
-            StoreEvent::Holed(_) | StoreEvent::LogStartMoved(_) | StoreEvent::Alarm(_) => {}
+            StoreEvent::Holed(_)
+            | StoreEvent::LogStartMoved(_)
+            | StoreEvent::StartOffered(..)
+            | StoreEvent::Alarm(_) => {}
         }
         Some(event)
     }

@@ -112,6 +112,7 @@ impl Values<'_> {
             retention_bytes: u64::try_from(self.number("retention.bytes")).ok(),
             is_delete_policy: true,
             compaction: None,
+            is_start_offered: false,
         }
     }
 

@@ -270,6 +270,7 @@ impl Shard {
             log.retention_ms = broker.audit.retention_ms;
             log.compaction = None;
         }
+        log.is_start_offered = self.image.side_topic(topic.id).is_some();
         let is_mirrored = topic.mirror().is_some();
         if is_mirrored {
             // A promotion counts on durable records.

@@ -133,7 +133,20 @@ impl Segments {
         if log.is_follower() {
             return self.resume_log_start(shared, id);
         }
-        let start = log.retained_from(wall_ms).min(log.last_stable());
+        let start = log.retained_from(wall_ms);
+        if log.config.is_start_offered {
+            shared
+                .schedule
+                .emit_event(StoreEvent::StartOffered(id, start));
+            return self.resume_log_start(shared, id);
+        }
+        self.retain_from(shared, id, start);
+    }
+
+    /// Raises the log start towards `start`, as far as the log itself needs nothing below.
+    pub(crate) fn retain_from(&mut self, shared: &mut Shared, id: LogId, start: Offset) {
+        let log = shared.logs.live_mut(id);
+        let start = start.min(log.last_stable());
         self.raise_log_start(shared, id, start);
     }
 

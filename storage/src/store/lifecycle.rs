@@ -112,6 +112,16 @@ impl Store {
         }
     }
 
+    /// Deletes below `start` as retention does: unlike [`Self::delete_records`], it keeps what the log itself still needs.
+    pub fn retain_from(&mut self, id: LogId, start: Offset) {
+        let log = self.shared.logs.get(&id);
+        if !self.shared.is_stopping
+            && log.is_some_and(|log| !log.is_cutting() && !log.is_follower())
+        {
+            self.segments.retain_from(&mut self.shared, id, start);
+        }
+    }
+
     /// The highest log start that was requested. It takes effect when it is durable.
     #[must_use]
     pub fn requested_start(&self, id: LogId) -> Option<Offset> {

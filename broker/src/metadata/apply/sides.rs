@@ -21,6 +21,8 @@ impl Step {
         if self.image.side_topic(id).is_none() {
             let side = TopicState::side_for(id);
             self.changes.push(Change::TopicCreated(side.id));
+            // From now on its queues have a say in its retention.
+            self.changes.push(Change::TopicConfigChanged(id));
             self.fill_side(id, side);
         }
         debug_assert!(self.image.side_topic(id).is_some(), "the side topic exists");

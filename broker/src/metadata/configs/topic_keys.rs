@@ -99,6 +99,8 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::topic("rapidmq.flush.interval.ms", Int, "10", "Age at which memory-durable data is written to the device, milliseconds.")
         .checked(Check::Range(*FLUSH_INTERVAL_MS.start() as i64, *FLUSH_INTERVAL_MS.end() as i64))
         .defaults_from(&[Synonym::same("rapidmq.flush.interval.ms")]),
+    KeyDef::topic("rapidmq.queue.retention", String, "time", "What retention does with records of queues: time may remove unfinished ones, hold keeps what any queue has not finished, and drain also removes what all queues have finished, even if a consumer group has not read it. Nothing is held once the disk is 90 % full.")
+        .checked(Check::OneOf(&["time", "hold", "drain"])),
     KeyDef::topic("rapidmq.ttl.ms", Long, "-1", "Age at which queues pass a record by, milliseconds; -1 for never. Other consumers see it until retention removes it.")
         .checked(Check::long_from(-1))
         .defaults_from(&[Synonym::same("rapidmq.ttl.ms")]),

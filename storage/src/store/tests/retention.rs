@@ -41,6 +41,22 @@ fn log_start(world: &World, id: LogId) -> u64 {
 }
 
 #[test]
+fn a_log_whose_start_is_offered_loses_only_what_the_broker_grants() {
+    let (mut world, id) = filled(LogConfig {
+        retention_bytes: Some(0),
+        is_start_offered: true,
+        ..LogConfig::default()
+    });
+    world.pass_ms(2_000);
+    let is_offer = |event: &StoreEvent| matches!(event, StoreEvent::StartOffered(_, start) if start.get() > 20);
+    assert!(world.events.iter().any(is_offer));
+    assert_eq!(log_start(&world, id), 0);
+    world.store.retain_from(id, Offset::new(7));
+    world.pass_ms(2_000);
+    assert_eq!(log_start(&world, id), 7);
+}
+
+#[test]
 fn whole_segments_go_when_the_log_is_too_large() {
     let (mut world, id) = filled(LogConfig {
         retention_bytes: Some(300 * 1024),

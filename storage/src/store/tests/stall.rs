@@ -45,6 +45,7 @@ fn alarms(world: &World) -> Vec<Alarm> {
         | StoreEvent::Holed(_)
         | StoreEvent::Advanced(_)
         | StoreEvent::Readable(_)
+        | StoreEvent::StartOffered(..)
         | StoreEvent::LogStartMoved(_) => None,
     };
     world.events.iter().filter_map(alarm).collect()

@@ -1,0 +1,104 @@
+//! The say that queues have in retention.
+//!
+//! Owns: `rapidmq.queue.retention`, and the limit of the disk at which nothing is held any more.
+//! Never: remembers what a queue needs: it asks at each offer, so a record that was just put back is safe.
+//! Invariants: nothing is removed while the queues are not loaded, unless the disk is nearly full.
+//! Source: docs/design/storage.md#retention-and-queues, ADR-0050.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use model::offset::Offset;
+use model::time::{Instant, Now};
+use storage::{LogId, SpaceLimit};
+
+use super::{Output, Shard};
+use crate::peer::{PeerOutput, Severity};
+use crate::queue::Needs;
+
+#[cfg(test)]
+mod tests;
+
+const KEY: &str = "rapidmq.queue.retention";
+
+/// Below this, retention goes on without the queues: at 5 % the broker would refuse every append, also acknowledgements.
+const HOLD_LIMIT: SpaceLimit = SpaceLimit {
+    permille: 100,
+    bytes_enough: 10 << 30,
+};
+
+/// A drain that empties a log ends its segment, so a quiet queue would otherwise cost a new file every second.
+const DRAIN_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Time between two alarms about a full disk.
+const ALARM_INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Mode {
+    Time,
+    Hold,
+    Drain,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Holding {
+    /// The logs that were drained since `forget_at` was set.
+    drained: BTreeSet<LogId>,
+    forget_at: Instant,
+    quiet_until: Instant,
+}
+
+impl Shard {
+    /// Retention would move the start of a log with a side log to `offered`.
+    #[cold]
+    pub(super) fn handle_start_offered(
+        &mut self,
+        now: Now,
+        log: LogId,
+        offered: Offset,
+    ) -> Option<()> {
+        let tp = self.directory.get(log)?.tp;
+        let topic = self.image.topic(tp.topic)?;
+        if self.holding.forget_at <= now.instant {
+            self.holding.drained.clear();
+            self.holding.forget_at = now.instant.after(DRAIN_INTERVAL);
+        }
+        let mode = match topic.configs.get(KEY).map(String::as_str) {
+            Some("drain") if self.holding.drained.insert(log) => Mode::Drain,
+            Some("drain" | "hold") => Mode::Hold,
+            Some(_) | None => Mode::Time,
+        };
+        let mut start = granted(mode, offered, self.queue_needs(tp));
+        let is_crossed = |(free, total)| HOLD_LIMIT.is_crossed(free, total);
+        if start < offered && self.store.space().is_some_and(is_crossed) {
+            start = offered;
+            if self.store.requested_start(log)? < offered && self.holding.quiet_until <= now.instant
+            {
+                self.holding.quiet_until = now.instant.after(ALARM_INTERVAL);
+                let text = format!(
+                    "the disk is 90 % full, so retention removes records of {}/{} below offset {offered} that queues may still need; add workers or disk space, or delete the queues that nobody reads",
+                    topic.name, tp.partition
+                );
+                let notice = PeerOutput::Notice(Severity::Error, text);
+                self.outputs.push_back(Output::Peer(notice));
+            }
+        }
+        self.store.retain_from(log, start);
+        Some(())
+    }
+}
+
+/// The log start that the queues allow. `needs` is `None` while they are not loaded.
+fn granted(mode: Mode, offered: Offset, needs: Option<Needs>) -> Offset {
+    let Some(needs) = needs else {
+        return Offset::ZERO;
+    };
+    let start = match (mode, needs.unfinished) {
+        (Mode::Time, _) | (_, None) => offered,
+        (Mode::Hold, Some(unfinished)) => offered.min(unfinished),
+        (Mode::Drain, Some(unfinished)) => unfinished,
+    };
+    needs
+        .dead_letter
+        .map_or(start, |waiting| start.min(waiting))
+}
