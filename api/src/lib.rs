@@ -35,6 +35,7 @@ pub mod queue;
 pub mod quota;
 pub mod replication;
 pub mod reply;
+pub mod schema;
 mod secret;
 pub mod session;
 pub mod submit;

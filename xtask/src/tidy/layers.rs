@@ -29,7 +29,12 @@ const ARROWS: &[(&str, &str, &[&str])] = &[
     ),
     ("tls", "tls", &["api", "model"]),
     ("mover", "mover", &["crypto", "model", "storage"]),
-    ("gateway", "gateway", &["api", "crypto", "model", "tls"]),
+    ("registry", "registry", &["api", "crypto"]),
+    (
+        "gateway",
+        "gateway",
+        &["api", "crypto", "model", "registry", "tls"],
+    ),
     (
         "sim",
         "sim",
@@ -69,7 +74,7 @@ const QUARANTINED: &[(&str, &[&str])] = &[
 
 /// Packages that must stay pure.
 const PURE: &[&str] = &[
-    "model", "crypto", "api", "raft", "storage", "broker", "cluster", "kafka",
+    "model", "crypto", "api", "raft", "storage", "broker", "cluster", "kafka", "registry",
 ];
 
 /// Dependencies that no pure package may have, whatever the layer.
