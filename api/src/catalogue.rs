@@ -13,6 +13,7 @@ use crate::metadata::{BrokerEndpoint, TopicKey, TopicView};
 use crate::mirror::MirroredTopic;
 use crate::plans::{Dependent, Goal, PlanError, PlannedMove};
 use crate::replication::ReplicationView;
+use crate::schema::CheckedTopic;
 
 /// The cluster's topics and brokers at one moment. `broker::metadata::Image` implements it.
 pub trait Catalogue: Send + Sync {
@@ -30,6 +31,9 @@ pub trait Catalogue: Send + Sync {
 
     /// The topics that take dead letters, in name order.
     fn dead_letter_topics(&self) -> Vec<TopicView>;
+
+    /// The topics whose records must have schemas. It visits every topic.
+    fn checked_topics(&self) -> Vec<CheckedTopic>;
 
     /// The broker and the core that lead a partition; `shards` counts the cores of a broker outside a cluster. A hint: any
     /// core passes a command on.

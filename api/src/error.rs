@@ -174,6 +174,25 @@ pub enum AppendError {
     /// The disk refuses new data until space is freed (docs/design/storage.md#disk-failures).
     #[error("the disk is nearly full: nothing is taken until space is freed")]
     DiskFull,
+    /// The condition of the append does not hold.
+    #[error("the log ends at offset {end}")]
+    Conflict {
+        /// The offset that the next record gets.
+        end: Offset,
+    },
+    /// The topic checks schemas, and the core must hear from the registry first.
+    #[error(
+        "the broker is looking the schema up; if this lasts, check that it has an HTTP port and that _schemas has a leader"
+    )]
+    SchemaPending,
+    /// Records lack a schema that the topic accepts, or do not match theirs.
+    #[error("{why}")]
+    WrongSchema {
+        /// The fault of the first one, and the remedy.
+        why: String,
+        /// The first [`FAULTY_RECORDS_MAX`] of them.
+        records: Vec<u32>,
+    },
 }
 
 /// Why a fetch, offset or epoch lookup failed.

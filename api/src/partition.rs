@@ -57,6 +57,8 @@ pub enum PartitionCommand {
     Place(Place),
     /// Follow the log start of a mirror's source, even in a compacted topic.  Reply: [`PartitionReply::RecordsDeleted`].
     Trim(DeleteRecords),
+    /// Append one batch if the log ends where the writer expects.  Reply: [`PartitionReply::Appended`].
+    AppendIf(Box<AppendIf>),
 }
 
 /// Replies to partition commands.
@@ -95,6 +97,7 @@ impl PartitionCommand {
                 (&deletion.topic, deletion.partition)
             }
             Self::EndTransaction(end) => (&end.topic, end.partition),
+            Self::AppendIf(one) => (&one.append.topic, one.append.partition),
             Self::Place(place) => (&place.topic, place.partition),
         };
         Route::Partition(topic, partition)
@@ -104,7 +107,9 @@ impl PartitionCommand {
     #[must_use]
     pub fn refused(self, error: PartitionError) -> Option<PartitionReply> {
         Some(match self {
-            Self::Append(_) | Self::Place(_) => PartitionReply::Appended(Err(error.into())),
+            Self::Append(_) | Self::AppendIf(_) | Self::Place(_) => {
+                PartitionReply::Appended(Err(error.into()))
+            }
             Self::Fetch(_) => PartitionReply::Fetched(Err(error.into())),
             Self::CancelFetch { .. } => return None,
             Self::ListOffset(_) => PartitionReply::Offset(Err(error.into())),
@@ -171,6 +176,15 @@ pub struct Append {
     pub scrutiny: Scrutiny,
     /// The transaction that the producer writes in; partitions of one request share it.
     pub transaction: Option<Arc<Membership>>,
+}
+
+/// An append with a condition. It is a command of its own, so that other appends carry nothing for it.
+#[derive(Debug)]
+pub struct AppendIf {
+    /// The append. Its batch has no producer id.
+    pub append: Append,
+    /// The offset that its first record must get.
+    pub end: Offset,
 }
 
 /// Writes the marker that ends a producer's transaction in one partition.

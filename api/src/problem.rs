@@ -370,6 +370,26 @@ problems! {
     QUEUE_HAS_MEMBERS = "RMQ-8006" 409 "the queue has members",
         "they may be working on records that the change would deliver again or skip",
         "stop the workers of the group first; one that was killed counts until its session ends";
+    /// The condition of an append does not hold.
+    CONDITION_FAILED = "RMQ-8201" 412 "the partition does not end at the expected offset",
+        "somebody else has written to it; nothing of this request was stored",
+        "read up to the offset that the detail names, and send the request again with that offset";
+    /// A core cannot check a schema id yet.
+    SCHEMA_PENDING = "RMQ-8202" 503 "the schema of a record is not known yet",
+        "the broker has just started, or the id may have been registered a moment ago",
+        "try again in a second";
+    /// The registry has no such subject, version or id.
+    UNKNOWN_SCHEMA = "RMQ-8203" 404 "the registry has no such entry",
+        "it was never registered, or its state of deletion is another one",
+        "`rapidmq schema list --deleted` shows the subjects";
+    /// A schema breaks the compatibility level.
+    INCOMPATIBLE_SCHEMA = "RMQ-8204" 409 "the schema is incompatible",
+        "the subject's compatibility level does not allow this change",
+        "change the schema at the path that the detail names, or the level with `rapidmq schema config`";
+    /// The registry refuses a schema or a setting.
+    SCHEMA_REFUSED = "RMQ-8205" 422 "the registry does not take this",
+        "the schema or the setting is invalid, or a mode, a reference or a bound forbids the change",
+        "correct what the detail names";
 }
 
 /// One occurrence of a problem.

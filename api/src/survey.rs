@@ -6,6 +6,8 @@
 //! meanwhile may be missing.
 //! Source: docs/design/gateway.md#meters.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use model::ids::{BrokerId, PartitionId, ShardId, TopicPartition};
 use model::offset::Offset;
@@ -13,6 +15,7 @@ use model::time::Instant;
 
 use crate::error::GroupError;
 use crate::group::GroupState;
+use crate::schema::Table;
 
 /// Listing commands.
 #[derive(Debug)]
@@ -75,6 +78,15 @@ pub enum SurveyCommand {
     Listen,
     /// The gateway answers the call with this number.  Reply: [`SurveyReply::Responded`].
     Respond(u64, Bytes),
+    /// The gateway hands a shard the schemas of the checked topics.  Reply: [`SurveyReply::Responded`].
+    AdoptSchemas {
+        /// The shard.
+        shard: ShardId,
+        /// The table, in place of any earlier one.
+        table: Arc<Table>,
+        /// It has every change of the registry from before this instant.
+        read_at: Instant,
+    },
     /// Holds back work that would make a backup inconsistent, in place of any earlier hold.  Reply: [`SurveyReply::Held`].
     Hold {
         /// The shard asked.
@@ -104,7 +116,7 @@ pub enum SurveyReply {
     Called(Option<Bytes>),
     /// To `Listen`: the calls and their numbers.
     Heard(Vec<(u64, Bytes)>),
-    /// To `Respond`.
+    /// To `Respond` and `AdoptSchemas`.
     Responded,
     /// To `Hold`.
     Held {
@@ -199,6 +211,7 @@ impl SurveyCommand {
             | Self::Space { shard }
             | Self::Behind { shard, .. }
             | Self::Hold { shard, .. }
+            | Self::AdoptSchemas { shard, .. }
             | Self::Groups { shard, .. } => *shard,
         }
     }
@@ -214,7 +227,7 @@ impl SurveyCommand {
             Self::Behind { .. } => SurveyReply::Behind(Vec::new(), None),
             Self::Call(_) => SurveyReply::Called(None),
             Self::Listen => SurveyReply::Heard(Vec::new()),
-            Self::Respond(..) => SurveyReply::Responded,
+            Self::Respond(..) | Self::AdoptSchemas { .. } => SurveyReply::Responded,
             Self::Hold { .. } => SurveyReply::Held { is_settled: false },
             Self::Groups { .. } => SurveyReply::Groups(Err(error)),
         }

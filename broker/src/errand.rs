@@ -55,6 +55,7 @@ pub fn can_travel(command: &Command) -> bool {
     use {GroupCommand as Group, PartitionCommand as Partition, SurveyCommand as Survey};
     match command {
         Command::Partition(Partition::Append(append)) => !append.info.is_transactional,
+        Command::Partition(Partition::AppendIf(one)) => !one.append.info.is_transactional,
         Command::Group(Group::Commit(commit)) => commit.transaction.is_none(),
         Command::Queue(command) => {
             !matches!(command, QueueCommand::Disconnect(_) | QueueCommand::Topics)

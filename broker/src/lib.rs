@@ -24,6 +24,7 @@ pub mod ports;
 pub mod queue;
 pub mod quota;
 pub mod router;
+mod schema;
 pub mod security;
 pub mod shard;
 pub mod txn;

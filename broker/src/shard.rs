@@ -12,6 +12,7 @@ mod behind;
 mod calls;
 mod commit;
 mod compare;
+mod conditions;
 mod confirm;
 mod control;
 mod dead_letters;
@@ -80,6 +81,7 @@ use crate::partition::lookup::Deleter;
 use crate::peer::{PeerInput, PeerOutput};
 use crate::ports::{CoreMessage, Proposal};
 use crate::quota::Ledger;
+use crate::schema::Checks;
 use crate::security::Guard;
 use crate::txn::{TransactionConfig, Transactions};
 use departures::Departures;
@@ -231,6 +233,7 @@ pub struct Shard {
     queues: queues::Queues,
     marker_hold: Option<TimerId>,
     calls: calls::Calls,
+    schemas: Checks,
     deadlines: Deadlines<Due>,
     retries: Retries,
     proposals: Proposals,
@@ -288,6 +291,7 @@ impl Shard {
             queues: queues::Queues::default(),
             marker_hold: None,
             calls: calls::Calls::default(),
+            schemas: Checks::default(),
             deadlines: Deadlines::default(),
             retries: Retries::default(),
             routes: None,
@@ -467,6 +471,7 @@ impl Shard {
                 self.delete_records(now, origin, &deletion, Deleter::Mirror);
             }
             PartitionCommand::EndTransaction(end) => self.end_transaction(now, origin, &end),
+            PartitionCommand::AppendIf(conditional) => self.append_if(now, origin, *conditional),
             PartitionCommand::Place(place) => self.place_run(now, origin, place),
         }
     }

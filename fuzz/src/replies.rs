@@ -139,7 +139,9 @@ fn partition_reply(
             true => Err(AppendError::DiskFull),
             false => Ok(()),
         }),
-        PartitionCommand::Place(_) => PartitionReply::Appended(Err(AppendError::DiskFull)),
+        PartitionCommand::Place(_) | PartitionCommand::AppendIf(_) => {
+            PartitionReply::Appended(Err(AppendError::DiskFull))
+        }
         PartitionCommand::Append(append) => PartitionReply::Appended(appended(append, fails)),
         PartitionCommand::Fetch(fetch) => PartitionReply::Fetched(fetched(fetch, prng, fails)),
         PartitionCommand::ListOffset(_) => {

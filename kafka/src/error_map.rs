@@ -235,7 +235,10 @@ pub(crate) fn append(error: &AppendError) -> Code {
         AppendError::TooLarge { .. } => Code::MessageTooLarge,
         AppendError::LargerThanSegment { .. } => Code::RecordListTooLarge,
         AppendError::Batch(error) => batch(error),
-        AppendError::InvalidRecord(_) | AppendError::KeylessRecords(_) => Code::InvalidRecord,
+        AppendError::InvalidRecord(_)
+        | AppendError::KeylessRecords(_)
+        | AppendError::WrongSchema { .. }
+        | AppendError::Conflict { .. } => Code::InvalidRecord,
         AppendError::InvalidTimestamp { .. } => Code::InvalidTimestamp,
         AppendError::OutOfOrder { .. } => Code::OutOfOrderSequenceNumber,
         AppendError::ProducerFenced => Code::InvalidProducerEpoch,
@@ -243,7 +246,8 @@ pub(crate) fn append(error: &AppendError) -> Code {
         AppendError::Transaction(error) => not_in_transaction(*error, Code::NotEnoughReplicas),
         AppendError::InternalTopic => Code::InvalidTopicException,
         AppendError::StoredBytes | AppendError::Mirrored => Code::PolicyViolation,
-        AppendError::NotEnoughReplicas => Code::NotEnoughReplicas,
+        // Every producer retries after this code.
+        AppendError::NotEnoughReplicas | AppendError::SchemaPending => Code::NotEnoughReplicas,
         AppendError::NotEnoughReplicasAfterAppend => Code::NotEnoughReplicasAfterAppend,
         AppendError::CoordinatorFenced => Code::TransactionCoordinatorFenced,
         AppendError::TimedOut => Code::RequestTimedOut,

@@ -73,6 +73,7 @@ impl From<&AppendError> for &'static Kind {
             AppendError::Batch(_)
             | AppendError::InvalidRecord(_)
             | AppendError::KeylessRecords(_)
+            | AppendError::WrongSchema { .. }
             | AppendError::InvalidTimestamp { .. }
             | AppendError::OutOfOrder { .. }
             | AppendError::ProducerFenced
@@ -84,6 +85,8 @@ impl From<&AppendError> for &'static Kind {
             AppendError::DiskFull => DISK_FULL,
             AppendError::StoredBytes => LIMIT_REACHED,
             AppendError::Mirrored => MIRRORED,
+            AppendError::Conflict { .. } => super::CONDITION_FAILED,
+            AppendError::SchemaPending => super::SCHEMA_PENDING,
         }
     }
 }

@@ -22,8 +22,8 @@ use api::group::{
 };
 use api::metadata::{BrokerEndpoint, Leader, ListenerEndpoint, TopicKey};
 use api::partition::{
-    Acks, Append, Appended, DeleteRecords, EndTransaction, Fetch, Fetched, HeaderFound, Isolation,
-    ListOffset, ListedOffset, OffsetQuery, PartitionCommand, PartitionReply, Scrutiny,
+    Acks, Append, AppendIf, Appended, DeleteRecords, EndTransaction, Fetch, Fetched, HeaderFound,
+    Isolation, ListOffset, ListedOffset, OffsetQuery, PartitionCommand, PartitionReply, Scrutiny,
 };
 use api::reply::Reply;
 use api::survey::{GroupPlace, GroupRow, PartitionRow, SurveyCommand, SurveyReply, Traffic};
@@ -115,6 +115,7 @@ structs! {
     }
     ListOffset { topic, partition, leader_epoch, isolation, query }
     DeleteRecords { topic, partition, before }
+    AppendIf { append, end }
     Appended { base_offset, log_append_time, log_start, header }
     Fetched { records, bytes, high_watermark, last_stable, log_start, diverging, aborted }
     ListedOffset { offset, timestamp, leader_epoch }
@@ -160,7 +161,7 @@ enums! {
     HeaderFound { 0 Believed, 1 Right, 2 Corrected }
     PartitionCommand {
         0 Append(one), 1 Fetch(one), 2 CancelFetch { topic, partition, ticket }, 3 ListOffset(one),
-        4 DeleteRecords(one), 5 EndTransaction(one); _ => NO_LAYOUT
+        4 DeleteRecords(one), 5 EndTransaction(one), 24 AppendIf(one); _ => NO_LAYOUT
     }
     PartitionReply {
         0 Appended(one), 1 Fetched(one), 2 Offset(one), 3 RecordsDeleted(one), 4 TransactionEnded(one); _ => NO_LAYOUT
@@ -195,7 +196,8 @@ enums! {
         0 Partition(one), 1 TooLarge { bytes, limit }, 2 LargerThanSegment { bytes }, 3 InvalidRecord(one),
         4 KeylessRecords(one), 5 InvalidTimestamp { timestamp, records }, 6 OutOfOrder { expected, got },
         7 ProducerFenced, 8 Transaction(one), 9 InternalTopic, 10 NotEnoughReplicas, 11 NotEnoughReplicasAfterAppend,
-        12 CoordinatorFenced, 13 TimedOut, 14 StoredBytes, 15 Mirrored, 16 DiskFull;
+        12 CoordinatorFenced, 13 TimedOut, 14 StoredBytes, 15 Mirrored, 16 DiskFull,
+        35 Conflict { end }, 36 SchemaPending, 37 WrongSchema { why, records };
         Self::Batch(error) => Self::InvalidRecord(error.to_string())
     }
     ReadError {

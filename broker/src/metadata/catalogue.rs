@@ -13,6 +13,7 @@ use api::metadata::{BrokerEndpoint, TopicKey, TopicView};
 use api::mirror::MirroredTopic;
 use api::plans::{Dependent, Goal, PlanError, PlannedMove};
 use api::replication::ReplicationView;
+use api::schema::{CheckedTopic, Rule};
 use bytes::Bytes;
 use model::ids::{BrokerId, ShardId, TopicPartition};
 
@@ -55,6 +56,17 @@ impl Catalogue for Image {
             value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
         });
         topics.map(|topic| topic_view(self, topic)).collect()
+    }
+
+    fn checked_topics(&self) -> Vec<CheckedTopic> {
+        let topics = self.topics().filter_map(|topic| {
+            Some(CheckedTopic {
+                rule: Rule::of(|key| topic.configs.get(key).map(String::as_str))?,
+                id: topic.id,
+                name: topic.name.clone(),
+            })
+        });
+        topics.collect()
     }
 
     fn owner(&self, tp: TopicPartition, shards: u16) -> Option<(BrokerId, ShardId)> {

@@ -7,6 +7,7 @@
 
 use api::error::{AppendError, FAULTY_RECORDS_MAX};
 use api::partition::{HeaderFound, Scrutiny};
+use api::schema::Rule;
 use bytes::BytesMut;
 use model::batch::{
     BatchError, BatchInfo, Compression, KeyRule, Packing, Records, deep_check_within, repack,
@@ -52,6 +53,8 @@ pub struct AppendRules {
     pub depth: Depth,
     /// The topic's `compression.type`; `None` keeps the producer's codec.
     pub packing: Option<Packing>,
+    /// The checks of schemas, if there are any.
+    pub schemas: Option<Rule>,
 }
 
 /// A client's batch and the limits for inspecting it.

@@ -283,6 +283,10 @@ impl State {
                 self.use_for_append(origin, append)?;
                 (&append.topic, Operation::Write)
             }
+            Command::Partition(PartitionCommand::AppendIf(one)) => {
+                self.use_for_append(origin, &one.append)?;
+                (&one.append.topic, Operation::Write)
+            }
             Command::Partition(PartitionCommand::Fetch(fetch)) => (&fetch.topic, Operation::Read),
             Command::Queue(api::QueueCommand::Acquire(acquire)) => {
                 (&acquire.queue.topic, Operation::Read)

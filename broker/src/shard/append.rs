@@ -184,12 +184,7 @@ impl Shard {
             clear_log_append_time(&mut candidate.batch);
             candidate.info = BatchInfo::parse_header(&candidate.batch)?;
         }
-        let examined = Examined {
-            batch: &candidate.batch,
-            info: &candidate.info,
-            bytes_max: candidate.inspect_bytes_max,
-            scrutiny: candidate.scrutiny,
-        };
+        let examined = candidate.examined();
         let Judged { latest, header } = partition.rules.check(examined, now.wall)?;
         let has_room = || candidate.acks == Acks::None || partition.waiters.has_room_for_append();
         if self.store.is_overfull() || !has_room() {
@@ -202,6 +197,13 @@ impl Shard {
             .admit(&self.store, now, log, &candidate.info);
         if let Some(placed) = find_again(&self.store, verdict, &candidate, header)? {
             return Ok(placed);
+        }
+        if let Some(rule) = partition.rules.schemas
+            && let Err(error) =
+                self.schemas
+                    .check(now.instant, (partition.tp, rule), candidate.examined())
+        {
+            return Err(self.note_deferral(now, &candidate.info, error));
         }
         let came = u64::from(candidate.info.bytes);
         if partition.rules.packing.is_some()
@@ -242,6 +244,15 @@ impl Shard {
             header,
             bounds: appended.bounds,
         })
+    }
+
+    /// Remembers a batch that its producer will send again, for the sake of those behind it.
+    #[cold]
+    fn note_deferral(&mut self, now: Now, info: &BatchInfo, error: AppendError) -> AppendError {
+        if error == AppendError::SchemaPending {
+            self.note_refusal(now, info);
+        }
+        error
     }
 
     fn answer_or_park(&mut self, log: LogId, placed: Placed, (origin, acks): (Origin, Acks)) {
@@ -380,6 +391,17 @@ impl Shard {
                 }
                 AppendTarget::Internal(serial) => self.handle_internal_append(now, serial),
             }
+        }
+    }
+}
+
+impl Candidate {
+    fn examined(&self) -> Examined<'_> {
+        Examined {
+            batch: &self.batch,
+            info: &self.info,
+            bytes_max: self.inspect_bytes_max,
+            scrutiny: self.scrutiny,
         }
     }
 }

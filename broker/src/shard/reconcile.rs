@@ -252,6 +252,7 @@ impl Shard {
                 Depth::Uncompressed
             },
             packing: settings.packing,
+            schemas: api::schema::Rule::of(|key| topic.configs.get(key).map(String::as_str)),
         };
         let mut log = settings.log;
         let mut is_delete_policy = settings.is_deleting;

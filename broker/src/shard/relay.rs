@@ -277,7 +277,10 @@ impl Shard {
 }
 
 const fn is_append(command: &Command) -> bool {
-    matches!(command, Command::Partition(PartitionCommand::Append(_)))
+    matches!(
+        command,
+        Command::Partition(PartitionCommand::Append(_) | PartitionCommand::AppendIf(_))
+    )
 }
 
 /// Whether a reply says that the leadership has ended or has only just begun.

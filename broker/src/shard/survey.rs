@@ -51,6 +51,10 @@ impl Shard {
                 self.end_call(call, Some(response));
                 SurveyReply::Responded
             }
+            SurveyCommand::AdoptSchemas { table, read_at, .. } => {
+                self.schemas.adopt(table, read_at);
+                SurveyReply::Responded
+            }
             SurveyCommand::Space { .. } => SurveyReply::Space(self.store.space()),
             SurveyCommand::Groups {
                 after, commits_max, ..

@@ -51,6 +51,7 @@ mod replication;
 #[cfg(test)]
 mod rig;
 #[cfg(test)]
+mod schemas;
 mod sequence;
 #[cfg(test)]
 mod stop;

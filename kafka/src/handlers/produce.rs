@@ -340,9 +340,9 @@ fn rejected(call: &Call<'_>, error: AppendError) -> Box<Rejected> {
     };
     let refusal = Refusal::new(error_map::append(&error), error.to_string());
     let records = match error {
-        AppendError::KeylessRecords(records) | AppendError::InvalidTimestamp { records, .. } => {
-            records
-        }
+        AppendError::KeylessRecords(records)
+        | AppendError::WrongSchema { records, .. }
+        | AppendError::InvalidTimestamp { records, .. } => records,
         AppendError::Partition(_)
         | AppendError::TooLarge { .. }
         | AppendError::LargerThanSegment { .. }
@@ -358,6 +358,8 @@ fn rejected(call: &Call<'_>, error: AppendError) -> Box<Rejected> {
         | AppendError::CoordinatorFenced
         | AppendError::StoredBytes
         | AppendError::Mirrored
+        | AppendError::Conflict { .. }
+        | AppendError::SchemaPending
         | AppendError::DiskFull => Vec::new(),
     };
     Box::new(Rejected {

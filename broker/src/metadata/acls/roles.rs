@@ -12,6 +12,7 @@ use api::access::Operation::{
 use api::access::Resource::{self, Cluster, Group, Topic, TransactionalId};
 use api::acl::{ADMIN, CHAOS};
 use api::audit::AUDIT_TOPIC;
+use api::schema::SCHEMAS_TOPIC;
 
 use super::super::is_internal;
 
@@ -30,6 +31,8 @@ pub fn built_in_operations(role: &str, resource: Resource<'_>) -> &'static [Oper
         ("auditor", Topic(AUDIT_TOPIC)) => &[Read, DescribeConfigs],
         ("auditor", _) => &[Describe, DescribeConfigs],
         (_, Topic(name)) if is_internal(name) => &[],
+        // Its records would change every subject, past the rights and checks of the registry.
+        ("producer", Topic(SCHEMAS_TOPIC)) => &[],
         ("producer", Topic(_) | TransactionalId(_)) => &[Write],
         ("producer", Cluster) => &[IdempotentWrite],
         ("consumer", Topic(_) | Group(_)) => &[Read],

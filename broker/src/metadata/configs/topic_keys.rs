@@ -2,7 +2,7 @@
 //!
 //! Owns: the table.
 //! Never: resolves values.
-//! Invariants: sorted by name; names, types and defaults as in Apache Kafka 4, ours begin with `rapidmq.`.
+//! Invariants: sorted by name; names, types and defaults as in Apache Kafka 4, ours begin with `rapidmq.`, and Confluent's with `confluent.`.
 //! Source: docs/design/kafka.md#configs, Apache Kafka topic configs, KIP-1030 (defaults of 4.0).
 
 use api::metadata::ConfigType::{Boolean, Double, Int, List, Long, String};
@@ -16,6 +16,12 @@ const MS_PER_MINUTE: i64 = 60_000;
 
 /// Smallest age at which memory-durable data may be written, and largest; ms.
 pub const FLUSH_INTERVAL_MS: std::ops::RangeInclusive<u32> = 1..=60_000;
+
+const STRATEGIES: &[&str] = &[
+    "io.confluent.kafka.serializers.subject.TopicNameStrategy",
+    "io.confluent.kafka.serializers.subject.RecordNameStrategy",
+    "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy",
+];
 
 /// The table, in name order.
 pub const KEYS: &[KeyDef] = &[
@@ -34,6 +40,12 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::topic("compression.zstd.level", Int, "3", "Effort of zstd where compression.type is zstd. Levels above 12 act as 12, so that other partitions of the core need not wait.")
         .checked(Check::Range(-131_072, 22))
         .defaults_from(&[Synonym::same("compression.zstd.level")]),
+    KeyDef::topic("confluent.key.schema.validation", Boolean, "false", "Confluent's name for rapidmq.schema.key=id. It counts only while that key is not set."),
+    KeyDef::topic("confluent.key.subject.name.strategy", String, STRATEGIES[0], "Confluent's name for rapidmq.schema.subjects, for keys only. It counts only while that key is not set.")
+        .checked(Check::OneOf(STRATEGIES)),
+    KeyDef::topic("confluent.value.schema.validation", Boolean, "false", "Confluent's name for rapidmq.schema.value=id. It counts only while that key is not set."),
+    KeyDef::topic("confluent.value.subject.name.strategy", String, STRATEGIES[0], "Confluent's name for rapidmq.schema.subjects, for values only. It counts only while that key is not set.")
+        .checked(Check::OneOf(STRATEGIES)),
     KeyDef::topic("delete.retention.ms", Long, "86400000", "How long a compacted topic keeps a tombstone, milliseconds.")
         .checked(Check::long_from(0))
         .defaults_from(&[Synonym::same("log.cleaner.delete.retention.ms")]),
@@ -101,6 +113,12 @@ pub const KEYS: &[KeyDef] = &[
         .defaults_from(&[Synonym::same("rapidmq.flush.interval.ms")]),
     KeyDef::topic("rapidmq.queue.retention", String, "time", "What retention does with records of queues: time may remove unfinished ones, hold keeps what any queue has not finished, and drain also removes what all queues have finished, even if a consumer group has not read it. Nothing is held once the disk is 90 % full.")
         .checked(Check::OneOf(&["time", "hold", "drain"])),
+    KeyDef::topic("rapidmq.schema.key", String, "none", "Check of keys at produce: id demands the id of a registered schema, and full also that the key matches it. Null keys pass.")
+        .checked(Check::OneOf(&["none", "id", "full"])),
+    KeyDef::topic("rapidmq.schema.subjects", String, "topic", "Subjects whose schemas the topic accepts: topic means TOPIC-key and TOPIC-value, record the name of the record type, and topic-record TOPIC- and that name.")
+        .checked(Check::OneOf(&["topic", "record", "topic-record"])),
+    KeyDef::topic("rapidmq.schema.value", String, "none", "Check of values at produce: id demands the id of a registered schema, and full also that the value matches it. Null values pass.")
+        .checked(Check::OneOf(&["none", "id", "full"])),
     KeyDef::topic("rapidmq.ttl.ms", Long, "-1", "Age at which queues pass a record by, milliseconds; -1 for never. Other consumers see it until retention removes it.")
         .checked(Check::long_from(-1))
         .defaults_from(&[Synonym::same("rapidmq.ttl.ms")]),

@@ -22,6 +22,7 @@ fn rules() -> AppendRules {
         keys: KeyRule::Optional,
         depth: Depth::Uncompressed,
         packing: None,
+        schemas: None,
     }
 }
 

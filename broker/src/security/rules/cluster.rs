@@ -128,6 +128,7 @@ pub(super) fn survey(judge: &mut Judge<'_>, command: &SurveyCommand) -> Ruling {
         | SurveyCommand::Listen
         | SurveyCommand::Respond(..)
         | SurveyCommand::Hold { .. }
+        | SurveyCommand::AdoptSchemas { .. }
         | SurveyCommand::Remote { .. } => broker_only(judge),
     }
 }

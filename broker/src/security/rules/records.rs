@@ -21,6 +21,7 @@ use super::{Judge, Refusal, Review, Ruling, broker_only, needs};
 pub(super) fn partition(judge: &mut Judge<'_>, command: &PartitionCommand) -> Ruling {
     match command {
         PartitionCommand::Append(command) => append(judge, command),
+        PartitionCommand::AppendIf(command) => append(judge, &command.append),
         PartitionCommand::Fetch(fetch) => {
             let topic = name(judge, &fetch.topic)?;
             judge.require(Read, Topic(topic))?;
