@@ -216,6 +216,9 @@ pub(crate) enum BootError {
     /// The gateway's port is in use.
     #[error("HTTP: {0}")]
     Http(#[source] ListenError),
+    /// The schema registry's own port cannot be had.
+    #[error("schema-listen: {0}")]
+    Registry(#[source] ListenError),
     /// The port for other brokers cannot be had.
     #[error("peer listener: {0}")]
     Peer(#[source] ListenError),

@@ -37,6 +37,7 @@ pub(crate) mod records;
 mod remedy;
 mod restore;
 pub(crate) mod role;
+pub(crate) mod schema;
 pub(crate) mod search;
 pub(crate) mod serve;
 mod start_failure;
@@ -135,6 +136,9 @@ enum Verb {
     Top(top::Top),
     /// Browse topics and records in the terminal.
     Explore(explore::Explore),
+    /// Register, check and list schemas.
+    #[command(subcommand)]
+    Schema(schema::Verb),
     /// List and silence alerts.
     #[command(subcommand)]
     Alert(alert::Verb),
@@ -226,6 +230,7 @@ fn carry_out(cli: &Cli) -> Result<(), Failure> {
         Verb::Role(verb) => role::run(verb),
         Verb::Acl(verb) => acl::run(verb),
         Verb::Audit(verb) => audit::run(verb),
+        Verb::Schema(verb) => schema::run(verb),
         Verb::Alert(verb) => alert::run(verb),
         Verb::User(verb) => user::run(verb),
         Verb::Certs(verb) => certs::run(verb),

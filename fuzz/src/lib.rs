@@ -30,8 +30,10 @@ pub mod principal_rules;
 pub mod raft_files;
 pub mod raft_message;
 pub mod recovery;
+pub mod registry_requests;
 mod replies;
 pub mod sasl;
+pub mod schema_text;
 pub mod storage_format;
 pub mod tls_records;
 

@@ -33,6 +33,8 @@ const TARGETS: &[Target] = &[
     ("raft_files", rapidmq_fuzz::raft_files::run),
     ("raft_message", rapidmq_fuzz::raft_message::run),
     ("recovery", rapidmq_fuzz::recovery::run),
+    ("registry_requests", rapidmq_fuzz::registry_requests::run),
+    ("schema_text", rapidmq_fuzz::schema_text::run),
     ("sasl", rapidmq_fuzz::sasl::run),
     ("storage_format", rapidmq_fuzz::storage_format::run),
     ("peer_frame", rapidmq_fuzz::peer_frame::run),

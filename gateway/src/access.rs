@@ -26,7 +26,7 @@ use tokio::task::spawn_blocking;
 
 pub(crate) use auditing::forward;
 pub(crate) use needs::{Needs, On};
-pub(crate) use peer::Peer;
+pub(crate) use peer::{Peer, Port};
 pub(crate) use visitor::Visitor;
 
 /// The login state of the HTTP thread.

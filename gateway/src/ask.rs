@@ -39,6 +39,8 @@ pub(crate) struct Ask {
     pub(crate) headers: Vec<(String, String)>,
     /// The position at which an interrupted stream resumes.
     pub(crate) last_event: String,
+    /// The condition of a write.
+    pub(crate) if_match: Option<String>,
 }
 
 impl Ask {

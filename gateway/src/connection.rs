@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::access::Peer;
+use crate::access::{Peer, Port};
 use crate::either::{Either, either};
 use crate::grpc;
 use crate::opening::{self, Opening};
@@ -52,6 +52,7 @@ pub(crate) async fn converse(stream: TcpStream, peer: &Rc<Peer>, begun: &Begun) 
     };
     let stream = match either(open(stream, peer), stopping).await {
         Either::First(Some(Opened::Http(stream))) => stream,
+        Either::First(Some(Opened::Grpc(_))) if peer.port == Port::Registry => return,
         Either::First(Some(Opened::Grpc(stream))) => {
             let stopped = async { drop(phases.wait_for(|phase| *phase == Phase::Stopping).await) };
             either(Box::pin(grpc::converse(stream, peer)), stopped).await;

@@ -40,6 +40,7 @@ use crate::process;
 use crate::queues::survey::Queues;
 use crate::records::Hub;
 use crate::replication::watch::Watch;
+use crate::schemas::Schemas;
 use crate::start::{GatewayConfig, Label};
 use crate::state::{Phase, State};
 use crate::tables::{Core, Kept, OFFSETS_TOPIC, Others, Tables};
@@ -75,6 +76,7 @@ pub(crate) struct Desk {
     pub(crate) hub: Hub,
     pub(crate) alerts: Alerts,
     pub(crate) mirrors: Mirrors,
+    pub(crate) schemas: Schemas,
     pub(crate) trail: Trail,
     pub(crate) queues: Queues,
     pub(crate) watch: Watch,
@@ -130,6 +132,7 @@ impl Desk {
             hub: Hub::default(),
             alerts: Alerts::default(),
             mirrors: Mirrors::default(),
+            schemas: Schemas::new(config.schema_mode),
             trail: Trail::default(),
             queues: Queues::default(),
             watch: Watch::default(),

@@ -18,13 +18,7 @@ impl Query {
     /// # Errors
     /// A parameter is unknown.
     pub(crate) fn parse(text: &str, known: &[&str]) -> Result<Self, Problem> {
-        let parts = text.split('&').filter(|part| !part.is_empty());
-        let pairs = parts.map(|part| {
-            let (name, value) = part.split_once('=').unwrap_or((part, ""));
-            let pair = decode(name).zip(decode(value));
-            pair.ok_or_else(|| Problem::new(BAD_PARAMETER, format!("`{part}` is not valid UTF-8")))
-        });
-        let pairs: Vec<_> = pairs.collect::<Result<_, _>>()?;
+        let pairs = Self::pairs(text)?;
         match pairs
             .iter()
             .find(|(name, _)| !known.contains(&name.as_str()))
@@ -39,6 +33,20 @@ impl Query {
                 Err(Problem::new(BAD_PARAMETER, detail))
             }
         }
+    }
+
+    /// The names and values in `text`.
+    ///
+    /// # Errors
+    /// One of them is not UTF-8.
+    pub(crate) fn pairs(text: &str) -> Result<Vec<(String, String)>, Problem> {
+        let parts = text.split('&').filter(|part| !part.is_empty());
+        let pairs = parts.map(|part| {
+            let (name, value) = part.split_once('=').unwrap_or((part, ""));
+            let pair = decode(name).zip(decode(value));
+            pair.ok_or_else(|| Problem::new(BAD_PARAMETER, format!("`{part}` is not valid UTF-8")))
+        });
+        pairs.collect()
     }
 
     /// Every value of a parameter that may be there several times.

@@ -17,20 +17,21 @@ use api::problem::{self, METHOD, NO_SUCH_PATH};
 use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::header::{
-    ACCEPT, ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, IF_NONE_MATCH,
-    WWW_AUTHENTICATE,
+    ACCEPT, ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, IF_MATCH,
+    IF_NONE_MATCH, WWW_AUTHENTICATE,
 };
 use hyper::{Method, Request, Response};
 use tokio::time::timeout_at;
 
 use crate::access::sessions::Scheme;
-use crate::access::{Peer, Visitor};
+use crate::access::{Peer, Port, Visitor};
 use crate::answer::{Answer, JSON, NDJSON, Sent, TEXT};
 use crate::ask::Ask;
 use crate::body::{self, Room};
 use crate::desk::Desk;
 use crate::metrics::{self, Form};
 use crate::query::{self, Query};
+use crate::schemas::requests::{self as registry, Dialect};
 use crate::{calls, clock, console, guard, health, process, queues, records, replication};
 use table::{Handler, ROUTES, Route};
 
@@ -75,7 +76,10 @@ pub(crate) async fn answer(
                     .next()
                     .unwrap_or_default()
             );
-            let answer = Answer::problem(&problem, &name);
+            let answer = match dialect_of(peer, &path) {
+                Some(Dialect::Confluent) => registry::as_fault(&problem),
+                Some(Dialect::Own) | None => Answer::problem(&problem, &name),
+            };
             let answer = match answer.status {
                 401 => answer.with_header(WWW_AUTHENTICATE, challenge),
                 _ => answer.allowing(methods(&path)),
@@ -99,7 +103,9 @@ async fn admit(
     // The login page is not offered where the password would travel in the clear.
     peer.check_privacy()?;
     let found = route_of(request.method(), request.uri().path());
+    let dialect = dialect_of(peer, request.uri().path());
     if found.is_err()
+        && dialect.is_none()
         && let Some(file) = of_console(&request)
     {
         return Ok(file.into_response());
@@ -108,6 +114,10 @@ async fn admit(
     if visitor.has_session() {
         guard::check_cookie(&request)?;
     }
+    if let Some(dialect) = dialect {
+        let answer = Box::pin(registry::serve(&visitor, dialect, request)).await?;
+        return Ok(answer.into_response());
+    }
     if request.uri().path() == "/v1/socket" && request.method() == Method::GET {
         return open_socket(visitor, request);
     }
@@ -115,6 +125,11 @@ async fn admit(
     Ok(serve(&visitor, scheme, found?, request)
         .await?
         .into_response())
+}
+
+/// The registry's dialect, if the request is for the registry.
+fn dialect_of(peer: &Peer, path: &str) -> Option<Dialect> {
+    Dialect::of(path).or((peer.port == Port::Registry).then_some(Dialect::Confluent))
 }
 
 /// Health, if the request asks for it.
@@ -162,6 +177,10 @@ async fn serve(
         content_type: text(&head.headers, CONTENT_TYPE).to_ascii_lowercase(),
         headers: of_record(&head.headers),
         last_event: text(&head.headers, HeaderName::from_static("last-event-id")),
+        if_match: head
+            .headers
+            .contains_key(IF_MATCH)
+            .then(|| text(&head.headers, IF_MATCH)),
     };
     if ask.content_type.starts_with(NDJSON) && route.path == RECORDS && route.method == Method::POST
     {
@@ -245,6 +264,7 @@ pub(crate) fn inside(
         content_type: JSON.to_owned(),
         headers: Vec::new(),
         last_event: String::new(),
+        if_match: None,
     };
     Ok((route, ask))
 }

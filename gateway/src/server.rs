@@ -16,10 +16,10 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 
-use crate::access::{self, Peer};
+use crate::access::{self, Peer, Port};
 use crate::connection;
 use crate::desk::Desk;
-use crate::either::{Either, either};
+use crate::either::either;
 use crate::state::Phase;
 use crate::{alerts, benchmarks, game, history, mirrors, opening, replication, switchboard};
 
@@ -29,11 +29,17 @@ const REFUSED_PAUSE: Duration = Duration::from_millis(100);
 /// Requests that have begun, of connections from before a stop.
 pub(crate) type Begun = watch::Sender<usize>;
 
+/// The bound sockets.
+pub(crate) struct Listeners {
+    pub(crate) all: TcpListener,
+    pub(crate) registry: Option<TcpListener>,
+}
+
 /// Serves until the other end of `left` is gone; says on `is_idle` when a stop need not wait for requests any more.
 pub(crate) async fn serve(
-    listener: TcpListener,
+    listeners: Listeners,
     desk: Rc<Desk>,
-    mut left: oneshot::Receiver<()>,
+    left: oneshot::Receiver<()>,
     is_idle: Sender<()>,
 ) {
     let begun = Rc::new(Begun::new(0));
@@ -42,32 +48,44 @@ pub(crate) async fn serve(
     spawn_local(alerts::keep(Rc::clone(&desk)));
     spawn_local(mirrors::keep(Rc::clone(&desk)));
     spawn_local(benchmarks::tidy(Rc::clone(&desk)));
+    spawn_local(crate::schemas::keep(Rc::clone(&desk)));
     spawn_local(switchboard::keep(Rc::clone(&desk)));
     spawn_local(replication::watch::keep(Rc::clone(&desk)));
     spawn_local(replication::bulletin::keep(Rc::clone(&desk)));
     spawn_local(game::keep(Rc::clone(&desk)));
     spawn_local(see_off(Rc::clone(&desk), Rc::clone(&begun), is_idle));
+    if let Some(listener) = listeners.registry {
+        spawn_local(accept(
+            listener,
+            Port::Registry,
+            Rc::clone(&desk),
+            Rc::clone(&begun),
+        ));
+    }
+    either(accept(listeners.all, Port::All, desk, begun), left).await;
+}
+
+async fn accept(listener: TcpListener, port: Port, desk: Rc<Desk>, begun: Rc<Begun>) {
     loop {
-        match either(listener.accept(), &mut left).await {
-            Either::First(Ok((stream, client))) => seat(stream, client.ip(), &desk, &begun),
-            Either::First(Err(error)) => {
+        match listener.accept().await {
+            Ok((stream, client)) => seat(stream, (client.ip(), port), &desk, &begun),
+            Err(error) => {
                 if desk.may_remark() {
                     tracing::warn!(%error, "an HTTP connection could not be accepted");
                 }
                 sleep(REFUSED_PAUSE).await;
             }
-            Either::Second(_) => return,
         }
     }
 }
 
-fn seat(stream: TcpStream, client: IpAddr, desk: &Rc<Desk>, begun: &Rc<Begun>) {
+fn seat(stream: TcpStream, (client, port): (IpAddr, Port), desk: &Rc<Desk>, begun: &Rc<Begun>) {
     // The kernel closes what a client leaves unread, whatever the answer's state is here.
     let unread_ms = u32::try_from(UNREAD_TIME_MAX.as_millis()).unwrap_or(u32::MAX);
     rustix::net::sockopt::set_tcp_user_timeout(&stream, unread_ms).ok();
     match desk.admit() {
         Ok(seat) => {
-            let (peer, begun) = (Peer::new(desk, client), Rc::clone(begun));
+            let (peer, begun) = (Peer::new(desk, client, port), Rc::clone(begun));
             spawn_local(async move {
                 either(
                     Box::pin(connection::converse(stream, &peer, &begun)),

@@ -22,7 +22,8 @@ use tokio::task::LocalSet;
 
 use crate::desk::Desk;
 use crate::health::Limits;
-use crate::server;
+use crate::schemas::SchemaMode;
+use crate::server::{self, Listeners};
 use crate::state::State;
 
 /// The thread's niceness. It must yield when there are as many data cores as CPUs.
@@ -36,6 +37,10 @@ const HELPER_NICE: i32 = 19;
 pub struct GatewayConfig {
     /// The bound socket.
     pub listener: TcpListener,
+    /// A further socket, which serves only the schema registry.
+    pub schema_listener: Option<TcpListener>,
+    /// Whether this broker writes `_schemas`.
+    pub schema_mode: SchemaMode,
     /// Accepted host names besides `localhost` and those of the brokers.
     pub hosts: Vec<String>,
     /// The certificate of the broker; with it the port also speaks TLS.
@@ -95,16 +100,20 @@ impl Gateway {
     /// The thread or its runtime cannot be created.
     pub fn start(config: GatewayConfig) -> io::Result<Self> {
         let address = config.listener.local_addr()?;
-        config.listener.set_nonblocking(true)?;
         let runtime = Builder::new_current_thread()
             .enable_all()
             .thread_name("rapidmq-helper")
             .max_blocking_threads(HELPERS_MAX)
             .on_thread_start(yield_to_all)
             .build()?;
-        let listener = {
+        let adopt = |listener: &TcpListener| {
             let _entered = runtime.enter();
-            tokio::net::TcpListener::from_std(config.listener.try_clone()?)?
+            listener.set_nonblocking(true)?;
+            tokio::net::TcpListener::from_std(listener.try_clone()?)
+        };
+        let listeners = Listeners {
+            all: adopt(&config.listener)?,
+            registry: config.schema_listener.as_ref().map(adopt).transpose()?,
         };
         let state = Arc::new(State::default());
         let (leave, left) = oneshot::channel();
@@ -112,7 +121,15 @@ impl Gateway {
         let shared = Arc::clone(&state);
         let thread = std::thread::Builder::new()
             .name("rapidmq-gateway".to_owned())
-            .spawn(move || run(&runtime, listener, Desk::new(config, shared), left, is_idle))?;
+            .spawn(move || {
+                run(
+                    &runtime,
+                    listeners,
+                    Desk::new(config, shared),
+                    left,
+                    is_idle,
+                )
+            })?;
         Ok(Self {
             address,
             state,
@@ -160,7 +177,7 @@ fn yield_to_all() {
 
 fn run(
     runtime: &Runtime,
-    listener: tokio::net::TcpListener,
+    listeners: Listeners,
     desk: Desk,
     left: oneshot::Receiver<()>,
     is_idle: Sender<()>,
@@ -171,5 +188,5 @@ fn run(
         tracing::debug!(%error, "the HTTP thread keeps the default priority");
     }
     let desk = Rc::new(desk);
-    LocalSet::new().block_on(runtime, server::serve(listener, desk, left, is_idle));
+    LocalSet::new().block_on(runtime, server::serve(listeners, desk, left, is_idle));
 }

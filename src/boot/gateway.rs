@@ -21,7 +21,7 @@ use api::operator::{Finding, Protection, ReportForm, Setting};
 use api::{Event, Operator, Secret};
 use crossbeam_channel::Sender;
 use gateway::health::Limits;
-use gateway::{Gateway, GatewayConfig, Guest, Label};
+use gateway::{Gateway, GatewayConfig, Guest, Label, SchemaMode};
 use rapidmq_perf::scale::{self, Step};
 use serde_json::json;
 use shards::ListenError;
@@ -46,6 +46,10 @@ pub(crate) enum IfTaken {
 pub(crate) struct HttpConfig {
     /// Address; port zero lets the system choose.
     pub(crate) listen: SocketAddr,
+    /// A further address for the schema registry.
+    pub(crate) schema_listen: Option<SocketAddr>,
+    /// Whether the registry writes its topic.
+    pub(crate) schema_mode: SchemaMode,
     /// The action to take if the port is in use.
     pub(crate) if_taken: IfTaken,
     /// Host names that it accepts besides the detected ones.
@@ -240,16 +244,29 @@ pub(super) fn start(config: &ServeConfig, faults: &Faults) -> Result<Option<Gate
         return Ok(None);
     };
     let address = http.listen;
+    let bind_registry = |address| {
+        TcpListener::bind(address)
+            .map_err(|source| BootError::Registry(ListenError { address, source }))
+    };
+    let for_registry = http.schema_listen.map(bind_registry).transpose()?;
+    let registry = for_registry
+        .as_ref()
+        .and_then(|listener| listener.local_addr().ok());
     let started = match bind(http) {
         Err(source) if source.kind() == io::ErrorKind::AddrInUse => {
             return Err(BootError::Http(ListenError { address, source }));
         }
-        bound => bound.and_then(|listener| Gateway::start(told(config, http, listener, faults))),
+        bound => bound.and_then(|listener| {
+            Gateway::start(told(config, http, (listener, for_registry), faults))
+        }),
     };
     match started {
         Ok(gateway) => {
             let http = gateway.address();
             tracing::info!(%http, "answering HTTP");
+            if let Some(registry) = registry {
+                tracing::info!(%registry, "the schema registry has a port of its own");
+            }
             if let Some(lack) = lack(config) {
                 tracing::warn!(%http, "{lack}");
             }
@@ -264,13 +281,9 @@ pub(super) fn start(config: &ServeConfig, faults: &Faults) -> Result<Option<Gate
 
 /// The protection that an externally reachable HTTP port lacks.
 pub(crate) fn lack(config: &ServeConfig) -> Option<&'static str> {
-    let is_local = config
-        .http
-        .as_ref()?
-        .listen
-        .ip()
-        .to_canonical()
-        .is_loopback();
+    let http = config.http.as_ref()?;
+    let mut addresses = http.schema_listen.iter().chain([&http.listen]);
+    let is_local = addresses.all(|address| address.ip().to_canonical().is_loopback());
     match (is_local, config.broker.access.is_enforced, &config.tls) {
         (true, ..) | (_, true, Some(_)) => None,
         (_, true, None) => Some(
@@ -310,11 +323,13 @@ fn bind(http: &HttpConfig) -> io::Result<TcpListener> {
 fn told(
     config: &ServeConfig,
     http: &HttpConfig,
-    listener: TcpListener,
+    (listener, schema_listener): (TcpListener, Option<TcpListener>),
     faults: &Faults,
 ) -> GatewayConfig {
     GatewayConfig {
         listener,
+        schema_listener,
+        schema_mode: http.schema_mode,
         hosts: http.hosts.clone(),
         tls: config.tls.clone(),
         policy: config.broker.access.clone(),

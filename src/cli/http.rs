@@ -16,6 +16,7 @@ use clap::Args;
 use serde_json::Value;
 use ureq::http::{HeaderValue, Method, Response, Uri};
 use ureq::tls::{Certificate, ClientCert, PemItem, PrivateKey, RootCerts, TlsConfig, parse_pem};
+use ureq::typestate::WithBody;
 use ureq::{Agent, Body, RequestBuilder};
 
 use super::context::Chosen;
@@ -202,8 +203,20 @@ impl Http {
     /// # Errors
     /// As [`Self::get`].
     pub(crate) fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
+        self.send(self.agent.post(self.url(path)), body)
+    }
+
+    /// Sends a PUT request.
+    ///
+    /// # Errors
+    /// As [`Self::get`].
+    pub(crate) fn put(&self, path: &str, body: &Value) -> Result<Value, Failure> {
+        self.send(self.agent.put(self.url(path)), body)
+    }
+
+    fn send(&self, request: RequestBuilder<WithBody>, body: &Value) -> Result<Value, Failure> {
         let request = self
-            .logged_in(self.agent.post(self.url(path)))
+            .logged_in(request)
             .config()
             .timeout_global(Some(PATIENCE))
             .build();

@@ -74,6 +74,10 @@ fn remedy(error: &BootError) -> Remedy {
             "stop the process that has this port (`ss -ltnp` names it), choose another with --http-listen HOST:PORT (port 0 \
              takes a free one), or do without: --http-listen off",
         ),
+        BootError::Registry(_) => (
+            Kind::Unavailable,
+            "stop the process that has this port (`ss -ltnp` names it), or choose another with --set schema-listen=HOST:PORT",
+        ),
         BootError::Peer(_) => (
             Kind::Unavailable,
             "stop the process that has this port (`ss -ltnp` names it), or choose another address of this machine with \

@@ -380,6 +380,20 @@ pub(crate) const KEYS: &[Key] = &[
         "Bytes per second that one search of records may read; 0 for no bound.",
     ),
     key(
+        "schema-listen",
+        ValueKind::AddressOrOff,
+        "off",
+        None,
+        "A further address and port for the schema registry, such as 127.0.0.1:8081. The HTTP port serves the registry in any case.",
+    ),
+    key(
+        "schema.mode",
+        ValueKind::Word(&["write", "follow"]),
+        "write",
+        None,
+        "With `follow` the schema registry only reads the topic _schemas, because another registry or a mirror writes it.",
+    ),
+    key(
         "otlp.endpoint",
         ValueKind::Text,
         "",

@@ -39,9 +39,17 @@ use crate::{broker, clock};
 /// How often a connection asks again whether its handshake may begin.
 const TURN_PAUSE: Duration = Duration::from_millis(50);
 
+/// What a port serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Port {
+    All,
+    Registry,
+}
+
 /// One client connection.
 pub(crate) struct Peer {
     pub(crate) desk: Rc<Desk>,
+    pub(crate) port: Port,
     address: IpAddr,
     is_encrypted: Cell<bool>,
     /// The sender of the last request that had a login. Until there is one, the connection is in the lobby.
@@ -57,9 +65,10 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    pub(crate) fn new(desk: &Rc<Desk>, address: IpAddr) -> Rc<Self> {
+    pub(crate) fn new(desk: &Rc<Desk>, address: IpAddr, port: Port) -> Rc<Self> {
         let peer = Self {
             desk: Rc::clone(desk),
+            port,
             address: address.to_canonical(),
             is_encrypted: Cell::new(false),
             recent: RefCell::default(),

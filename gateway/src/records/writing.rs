@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use api::access::{Operation, Resource};
 use api::metadata::{TopicFilter, TopicKey, TopicView};
-use api::partition::{Acks, Append, Scrutiny};
+use api::partition::{Acks, Append, AppendIf, Scrutiny};
 use api::problem::{BAD_BODY, BAD_PARAMETER, TOO_LARGE, UNKNOWN_PARTITION};
 use api::{PartitionCommand, PartitionReply, Problem, Reply, TopicCommand, TopicReply};
 use futures_util::future::join_all;
@@ -17,6 +17,7 @@ use model::batch::{BatchBuilder, BatchInfo, NewRecord};
 use model::ids::PartitionId;
 use model::limits::http::ANSWER_TIME_MAX;
 use model::limits::http::{BODY_BYTES_MAX, WRITTEN_MAX};
+use model::offset::Offset;
 use model::partitioner::partition_for;
 use model::text::without_bom;
 use model::time::words::date_text;
@@ -111,7 +112,8 @@ pub(crate) async fn write(ask: Ask) -> Result<Answer, Problem> {
     let topic = topic(&ask, &cores).await?;
     let acks = acks(&ask)?;
     let records = records(&ask, &topic)?;
-    let results = store_all(&cores, (&topic, acks), &records).await;
+    let end = expected_end(&ask, &records)?;
+    let results = store_all(&cores, (&topic, acks), &records, end).await;
     let is_whole = results.iter().all(Result::is_ok);
     let first = results
         .first()
@@ -124,11 +126,29 @@ pub(crate) async fn write(ask: Ask) -> Result<Answer, Problem> {
     Ok(answer.with_status(if is_whole { 200 } else { 207 }))
 }
 
+/// The offset in `If-Match`.
+fn expected_end(ask: &Ask, records: &[Ready]) -> Result<Option<Offset>, Problem> {
+    let Some(text) = &ask.if_match else {
+        return Ok(None);
+    };
+    let end = text
+        .trim_matches('"')
+        .parse()
+        .ok()
+        .filter(|end| *end <= Offset::MAX.get());
+    let is_one_batch = records.chunk_by(|a, b| a.partition == b.partition).count() == 1;
+    let detail = "If-Match takes the offset at which a partition ends, and one body whose records all go to that partition";
+    end.filter(|_| is_one_batch)
+        .map(|end| Some(Offset::new(end)))
+        .ok_or_else(|| Problem::new(BAD_PARAMETER, detail))
+}
+
 /// One result per record, in their order.
 async fn store_all(
     cores: &Cores,
     (topic, acks): (&TopicView, Acks),
     records: &[Ready],
+    end: Option<Offset>,
 ) -> Vec<Stored> {
     let mut batches = BTreeMap::<PartitionId, Vec<usize>>::new();
     for (index, record) in records.iter().enumerate() {
@@ -138,7 +158,7 @@ async fn store_all(
     // All partitions wait for the device together.
     let stored = batches.iter().map(|(partition, indexes)| {
         let chosen = indexes.iter().filter_map(|index| records.get(*index));
-        store(cores, (topic, *partition, acks), chosen)
+        store(cores, (topic, *partition, acks), chosen, end)
     });
     let stored = join_all(stored).await;
     for ((partition, indexes), stored) in batches.into_iter().zip(stored) {
@@ -167,6 +187,8 @@ pub(crate) async fn write_lines(ask: Ask, mut lines: Lines) -> Result<Answer, Pr
     let cores = ask.visitor.cores()?;
     let topic = topic(&ask, &cores).await?;
     let acks = acks(&ask)?;
+    // A stream is many batches, so it can have no condition.
+    expected_end(&ask, &[])?;
     let (answers, sent) = mpsc::channel(ANSWERS_MAX);
     spawn_local(async move {
         loop {
@@ -208,7 +230,7 @@ async fn next_results(
         ready(ask, topic, one)
     });
     let parsed = parsed.collect::<Result<Vec<_>, Problem>>()?;
-    let results = store_all(cores, (topic, acks), &parsed).await;
+    let results = store_all(cores, (topic, acks), &parsed, None).await;
     Ok(Some(results.iter().map(show).collect()))
 }
 
@@ -335,6 +357,7 @@ pub(crate) async fn store(
     cores: &Cores,
     (topic, partition, acks): (&TopicView, PartitionId, Acks),
     records: impl Iterator<Item = &Ready>,
+    end: Option<Offset>,
 ) -> Result<(u64, i64), Problem> {
     let now = clock::wall_ms();
     let mut builder = BatchBuilder::new(now);
@@ -356,7 +379,7 @@ pub(crate) async fn store(
     let batch = builder.build();
     let info = BatchInfo::parse(&batch);
     let info = info.map_err(|error| Problem::new(TOO_LARGE, error.to_string()))?;
-    let command = PartitionCommand::Append(Append {
+    let append = Append {
         topic: TopicKey::Id(topic.id),
         partition,
         acks,
@@ -366,7 +389,11 @@ pub(crate) async fn store(
         inspect_bytes_max: BODY_BYTES_MAX,
         scrutiny: Scrutiny::Header,
         transaction: None,
-    });
+    };
+    let command = match end {
+        Some(end) => PartitionCommand::AppendIf(Box::new(AppendIf { append, end })),
+        None => PartitionCommand::Append(append),
+    };
     match cores.ask(command).await? {
         Reply::Partition(PartitionReply::Appended(appended)) => {
             let appended = appended?;

@@ -7,7 +7,7 @@
 
 use std::path::PathBuf;
 
-use gateway::Label;
+use gateway::{Label, SchemaMode};
 
 use super::{Failure, Kind, Origin, ServeConfig, Settings, endpoint, resolve};
 use crate::boot::{HttpConfig, IfTaken, http_lack};
@@ -19,14 +19,29 @@ use crate::config::is_off;
 /// # Errors
 /// The address does not resolve.
 pub(super) fn config(settings: &Settings) -> Result<Option<HttpConfig>, Failure> {
+    let has_registry_port = !is_off(settings.text("schema-listen"));
     if is_off(settings.text("http-listen")) {
-        return Ok(None);
+        let failure = Failure::new(Kind::Usage, "schema-listen needs the HTTP port")
+            .why("the schema registry runs in the gateway")
+            .fix("give http-listen an address, such as 127.0.0.1:9494");
+        return if has_registry_port {
+            Err(failure)
+        } else {
+            Ok(None)
+        };
     }
     let named = endpoint(settings, "http-listen")?;
     let listen = resolve(&named)?;
     let hosts = settings.text("http.hosts").split(',').map(str::trim);
     Ok(Some(HttpConfig {
         listen,
+        schema_listen: has_registry_port
+            .then(|| resolve(&endpoint(settings, "schema-listen")?))
+            .transpose()?,
+        schema_mode: match settings.text("schema.mode") {
+            "follow" => SchemaMode::Follow,
+            _ => SchemaMode::Write,
+        },
         if_taken: IfTaken::Refuse,
         hosts: hosts
             .filter(|host| !host.is_empty())
@@ -53,9 +68,15 @@ pub(super) fn check(config: &ServeConfig, settings: &Settings) -> Result<(), Fai
     let Some(lack) = http_lack(config).filter(|_| !settings.is_on("http-insecure")) else {
         return Ok(());
     };
+    let is_local = |http: &HttpConfig| http.listen.ip().to_canonical().is_loopback();
+    let key = if config.http.as_ref().is_some_and(is_local) {
+        "schema-listen"
+    } else {
+        "http-listen"
+    };
     let what = format!(
         "other machines would reach the HTTP port {}",
-        settings.text("http-listen")
+        settings.text(key)
     );
     Err(Failure::new(Kind::Usage, what)
         .why(lack)
