@@ -56,6 +56,9 @@ enum Offence<'t> {
     Mismatch(Name, Flaw<'t>),
 }
 
+/// The faulty part of a record, the schemas that it may have, and its fault.
+type Blame<'t> = (Part, &'t Allowed, Offence<'t>);
+
 impl Checks {
     pub(crate) fn adopt(&mut self, table: Arc<Table>, read_at: Instant) {
         debug_assert!(
@@ -130,7 +133,7 @@ impl Checks {
             bytes_max,
             ..
         } = examined;
-        let (mut first, mut records) = (None, Vec::new());
+        let (mut first, mut records) = (None::<(u32, Blame<'_>)>, Vec::new());
         for (index, record) in (0..).zip(Records::open_within(
             batch,
             info,
@@ -189,7 +192,7 @@ impl Checks {
 fn check_record<'t>(
     schemas: &'t TopicSchemas,
     record: &Record<'_>,
-) -> Result<(), (Part, &'t Allowed, Offence<'t>)> {
+) -> Result<(), Blame<'t>> {
     let parts = [
         (Part::Key, schemas.rule.key.0, &schemas.key, record.key),
         (

@@ -424,7 +424,7 @@ async fn append(
             .max();
         for some in entries.chunks_mut((BATCH_BYTES / largest.unwrap_or(1)).max(1)) {
             let copies = some.iter().filter_map(|(letter, _)| letter.copy.as_ref());
-            match records::store(&cores, (&topic, partition, Acks::All), copies).await {
+            match records::store(&cores, (&topic, partition, Acks::All), copies, None).await {
                 Ok(_) => close(ask, letters, some.iter().map(|(letter, _)| letter)).await?,
                 Err(problem) if problem.kind.status >= 500 => return Err(problem),
                 Err(problem) => {
