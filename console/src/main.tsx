@@ -30,6 +30,7 @@ const tree = root.addChildren([
   page('/queues', later(() => import('./pages/Queues'), 'Queues')), page('/queues/$topic/$group', later(() => import('./pages/Queue'), 'Queue')),
   page('/dead-letters', later(() => import('./pages/DeadLetters'), 'DeadLetters')), page('/dead-letters/$topic', later(() => import('./pages/DeadLetters'), 'DeadLetterTopic')),
   page('/cluster', later(() => import('./pages/Cluster'), 'Cluster')), page('/game-day', later(() => import('./pages/GameDay'), 'GameDay')),
+  page('/registry', later(() => import('./pages/Schemas'), 'Schemas')),
   page('/security', later(() => import('./pages/Security'), 'Security')),
 ])
 const router = createRouter({

@@ -16,7 +16,7 @@ import { ranges, useView } from './view'
 export interface Place { to: string; name: string; sign: Sign; key: string; needs?: Right; needsPeers?: boolean }
 const places: Place[][] = [
   [{ to: '/', name: 'Overview', sign: 'overview', key: 'o' }, { to: '/latency', name: 'Latency', sign: 'latency', key: 'l', needs: 'DESCRIBE' }],
-  [{ to: '/topics', name: 'Topics', sign: 'topics', key: 't' }, { to: '/groups', name: 'Groups', sign: 'groups', key: 'g' }],
+  [{ to: '/topics', name: 'Topics', sign: 'topics', key: 't' }, { to: '/groups', name: 'Groups', sign: 'groups', key: 'g' }, { to: '/registry', name: 'Schemas', sign: 'schemas', key: 'm' }],
   [{ to: '/queues', name: 'Queues', sign: 'queues', key: 'q' }, { to: '/dead-letters', name: 'Dead letters', sign: 'letters', key: 'x' }],
   [
     { to: '/cluster', name: 'Cluster', sign: 'cluster', key: 'n', needs: 'DESCRIBE' },
