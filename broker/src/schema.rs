@@ -13,7 +13,7 @@ use api::error::{AppendError, FAULTY_RECORDS_MAX};
 use api::schema::{Allowed, Depth, Flaw, Guid, Part, Payload, Rule, Table, TopicSchemas};
 use model::batch::{BatchInfo, Record, Records};
 use model::ids::{ProducerEpoch, ProducerId, TopicId, TopicPartition};
-use model::time::Instant;
+use model::time::{Instant, Now};
 
 use crate::partition::Examined;
 
@@ -77,10 +77,12 @@ impl Checks {
     #[inline(never)]
     pub(crate) fn check(
         &mut self,
-        now: Instant,
-        (tp, rule): (TopicPartition, Rule),
+        now: Now,
+        tp: TopicPartition,
+        rule: Rule,
         examined: Examined<'_>,
     ) -> Result<(), AppendError> {
+        let now = now.instant;
         debug_assert!(
             rule.key.0 != Depth::None || rule.value.0 != Depth::None,
             "a rule checks something"
@@ -189,10 +191,7 @@ impl Checks {
     }
 }
 
-fn check_record<'t>(
-    schemas: &'t TopicSchemas,
-    record: &Record<'_>,
-) -> Result<(), Blame<'t>> {
+fn check_record<'t>(schemas: &'t TopicSchemas, record: &Record<'_>) -> Result<(), Blame<'t>> {
     let parts = [
         (Part::Key, schemas.rule.key.0, &schemas.key, record.key),
         (

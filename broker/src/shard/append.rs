@@ -199,9 +199,7 @@ impl Shard {
             return Ok(placed);
         }
         if let Some(rule) = partition.rules.schemas
-            && let Err(error) =
-                self.schemas
-                    .check(now.instant, (partition.tp, rule), candidate.examined())
+            && let Err(error) = self.schemas.check(now, partition.tp, rule, examined)
         {
             return Err(self.note_deferral(now, &candidate.info, error));
         }
