@@ -244,7 +244,7 @@ pub trait Authorizer: std::fmt::Debug {
         resource: Resource<'_>,
     ) -> bool;
 
-    /// Demands a right on the cluster.
+    /// Demands a right.
     ///
     /// # Errors
     /// The connection lacks it; the denial is audited.
@@ -253,6 +253,7 @@ pub trait Authorizer: std::fmt::Debug {
         now: Now,
         connection: ConnectionId,
         operation: Operation,
+        resource: Resource<'_>,
     ) -> Result<(), Denied>;
 }
 

@@ -374,7 +374,7 @@ pub enum GroupError {
         "the group has classic members with an assignor of their own: stop them all first, or give them a built-in one"
     )]
     ForeignMembers,
-    /// A streams group has no members of another protocol, nor the other way round.  spec: KIP-1071
+    /// A streams or share group has no members of another protocol, nor the other way round.  spec: KIP-932, KIP-1071
     #[error(
         "the group uses another protocol: use another group id, or stop its members and, unless it is a classic group, delete it"
     )]

@@ -6,6 +6,7 @@
 //! Source: docs/design/kafka.md#classic-groups, docs/design/kafka.md#newer-protocols.
 
 pub mod consumer;
+pub mod share;
 pub mod streams;
 
 use bytes::Bytes;
@@ -17,6 +18,7 @@ use crate::error::GroupError;
 use crate::metadata::TopicKey;
 use crate::transaction::{Identity, Membership};
 use consumer::{Beat, Beaten, ReadersView};
+use share::{QueueWork, ShareBeat};
 use streams::{StreamsBeat, StreamsBeaten, StreamsRefused, StreamsView};
 
 /// Group commands.
@@ -34,6 +36,15 @@ pub enum GroupCommand {
     Beat(Box<Beat>),
     /// The one request of the streams protocol.  Reply: [`GroupReply::StreamsBeaten`].
     StreamsBeat(Box<StreamsBeat>),
+    /// The one request of a member of a share group.  Reply: [`GroupReply::Beaten`].
+    ShareBeat(Box<ShareBeat>),
+    /// Asks whether the queues of a group may be worked on.  Reply: [`GroupReply::AdmittedToQueues`].
+    AdmitToQueues {
+        /// Group id.
+        group: String,
+        /// The work.
+        work: QueueWork,
+    },
     /// Reply: [`GroupReply::OffsetsCommitted`].
     Commit(Commit),
     /// Reply: [`GroupReply::CommittedOffsets`].
@@ -43,7 +54,7 @@ pub enum GroupCommand {
         /// Group id.
         group: String,
     },
-    /// Reply: [`GroupReply::Deleted`].
+    /// Deletes a group, and the queues of a share group.  Reply: [`GroupReply::Deleted`].
     Delete {
         /// Group id.
         group: String,
@@ -71,10 +82,12 @@ pub enum GroupReply {
     Heartbeat(Result<(), GroupError>),
     /// To `Leave`: group error, or one result per member.
     Left(Result<Vec<Result<(), GroupError>>, GroupError>),
-    /// To `Beat`.
+    /// To `Beat` and `ShareBeat`.
     Beaten(Result<Beaten, GroupError>),
     /// To `StreamsBeat`.
     StreamsBeaten(Result<Box<StreamsBeaten>, StreamsRefused>),
+    /// To `AdmitToQueues`.
+    AdmittedToQueues(Result<(), GroupError>),
     /// To `Commit`: one result per element.
     OffsetsCommitted(PerPartition),
     /// To `FetchCommitted`.
@@ -98,9 +111,11 @@ impl GroupCommand {
             Self::Leave(leave) => &leave.group,
             Self::Beat(beat) => &beat.group,
             Self::StreamsBeat(beat) => &beat.group,
+            Self::ShareBeat(beat) => &beat.group,
             Self::Commit(commit) => &commit.key.group,
             Self::FetchCommitted(query) => &query.group,
             Self::Describe { group }
+            | Self::AdmitToQueues { group, .. }
             | Self::Delete { group }
             | Self::DeleteOffsets { group, .. } => group,
         }
@@ -117,7 +132,8 @@ impl GroupCommand {
             Self::Sync(_) => GroupReply::Synced(Err(error)),
             Self::Heartbeat(_) => GroupReply::Heartbeat(Err(error)),
             Self::Leave(_) => GroupReply::Left(Err(error)),
-            Self::Beat(_) => GroupReply::Beaten(Err(error)),
+            Self::Beat(_) | Self::ShareBeat(_) => GroupReply::Beaten(Err(error)),
+            Self::AdmitToQueues { .. } => GroupReply::AdmittedToQueues(Err(error)),
             Self::StreamsBeat(_) => GroupReply::StreamsBeaten(Err(error.into())),
             Self::Commit(commit) => {
                 let refused = commit.offsets.into_iter();
@@ -374,7 +390,7 @@ pub struct GroupView {
     pub protocol: String,
     /// Members.
     pub members: Vec<MemberView>,
-    /// More about a group of the consumer protocol.
+    /// More about a group of the consumer protocol, or a share group.
     pub readers: Option<Box<ReadersView>>,
     /// More about a streams group.
     pub streams: Option<Box<StreamsView>>,
@@ -389,6 +405,8 @@ pub enum GroupKind {
     Consumer,
     /// The broker assigns the tasks of Kafka Streams.  spec: KIP-1071
     Streams,
+    /// The members share partitions, and take single records.  spec: KIP-932
+    Share,
 }
 
 impl GroupKind {
@@ -399,6 +417,7 @@ impl GroupKind {
             Self::Classic => "classic",
             Self::Consumer => "consumer",
             Self::Streams => "streams",
+            Self::Share => "share",
         }
     }
 }

@@ -19,6 +19,7 @@ mod readers;
 mod rebalance;
 mod records;
 mod request;
+mod share;
 mod state;
 mod streams;
 mod subscription;
@@ -47,6 +48,7 @@ use load::Loading;
 use state::{Group, Phase};
 
 pub use config::GroupConfig;
+pub use share::Growth;
 
 /// Every group whose offsets partition this core owns.
 #[derive(Debug)]
@@ -210,6 +212,10 @@ impl Guest for Groups {
             GroupCommand::Leave(leave) => self.leave(now, origin, &leave, topics),
             GroupCommand::Beat(beat) => self.beat(place, *beat, topics),
             GroupCommand::StreamsBeat(beat) => self.streams_beat(place, *beat, topics),
+            GroupCommand::ShareBeat(beat) => self.share_beat(place, *beat, topics),
+            GroupCommand::AdmitToQueues { group, work } => {
+                self.admit_to_queues(place, &group, work)
+            }
             GroupCommand::Commit(commit) => self.commit(place, commit, topics),
             GroupCommand::FetchCommitted(query) => {
                 let group = self.groups.get(&query.group);
@@ -263,6 +269,7 @@ impl Guest for Groups {
                 match group.phase {
                     Phase::Consumer => group.reader_due(effects, now, wake_up, topics),
                     Phase::Streams => group.thread_due(effects, now, wake_up, &member),
+                    Phase::Share => group.worker_due(effects, now, (wake_up, &member), topics),
                     _ => group.session_due(effects, now, wake_up, &member),
                 }
                 group.recount_memory(effects);

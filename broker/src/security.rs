@@ -227,15 +227,14 @@ impl Authorizer for Guard {
         now: Now,
         connection: ConnectionId,
         operation: Operation,
+        resource: Resource<'_>,
     ) -> Result<(), Denied> {
         self.change(|state| {
-            let kind = Resource::Cluster.kind();
+            let kind = resource.kind();
             let identity = state
                 .identity_of(connection)
                 .ok_or(Denied { operation, kind })?;
-            state
-                .judge(now, &identity)
-                .require(operation, Resource::Cluster)
+            state.judge(now, &identity).require(operation, resource)
         })
     }
 }

@@ -49,6 +49,7 @@ mod relay;
 mod reports;
 mod retention;
 mod roles;
+mod shares;
 mod sides;
 mod stop;
 mod succession;
@@ -231,6 +232,7 @@ pub struct Shard {
     joins: Joins,
     relays: Relays,
     queues: queues::Queues,
+    chores: shares::Chores,
     marker_hold: Option<TimerId>,
     calls: calls::Calls,
     schemas: Checks,
@@ -289,6 +291,7 @@ impl Shard {
             joins: Joins::default(),
             relays: Relays::default(),
             queues: queues::Queues::default(),
+            chores: shares::Chores::default(),
             marker_hold: None,
             calls: calls::Calls::default(),
             schemas: Checks::default(),

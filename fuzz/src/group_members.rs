@@ -1,4 +1,4 @@
-//! Members of all three protocols in one real group.
+//! Members of all four protocols in one real group.
 //!
 //! Owns: a script of requests that carry the bytes which only the coordinator decodes: subscriptions and assignments of
 //! classic consumers, regular expressions, topologies.
@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use api::group::consumer::{Beat, Wish};
+use api::group::share::{QueueWork, ShareBeat};
 use api::group::streams::{Copartition, InternalTopic, Profile, StreamsBeat, Topology};
 use api::group::{Join, MemberKey, Sync};
 use api::metadata::TopicKey;
@@ -72,7 +73,7 @@ pub fn run(mut data: &[u8]) {
 impl Run {
     fn step(&mut self, [kind, who]: [u8; 2], bytes: &[u8]) {
         let group = GROUP.to_owned();
-        let command = match kind % 9 {
+        let command = match kind % 11 {
             0 => GroupCommand::Join(join(who, bytes)),
             1 => GroupCommand::Sync(Sync {
                 key: self.classic.clone(),
@@ -89,6 +90,11 @@ impl Run {
                 GroupCommand::DeleteOffsets { group, partitions }
             }
             7 => return self.reload(),
+            9 => GroupCommand::ShareBeat(Box::new(share_beat(who, bytes))),
+            10 => GroupCommand::AdmitToQueues {
+                group,
+                work: QueueWork::Start,
+            },
             _ => {
                 self.now.instant = self.now.instant.after(Duration::from_secs(who.into()));
                 return self.host.handle_timeout(self.now, &Catalog);
@@ -243,4 +249,18 @@ fn topology(edges: &[u8]) -> Topology {
         }
     }
     topology
+}
+
+fn share_beat(who: u8, bytes: &[u8]) -> ShareBeat {
+    let same = beat(who, &[]);
+    let names = String::from_utf8_lossy(bytes);
+    ShareBeat {
+        group: same.group,
+        member: same.member,
+        wish: same.wish,
+        rack: same.rack,
+        client_id: same.client_id,
+        client_host: same.client_host,
+        topics: (!bytes.is_empty()).then(|| names.split(' ').map(str::to_owned).collect()),
+    }
 }

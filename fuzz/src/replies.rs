@@ -19,6 +19,7 @@ use api::metadata::{
 use api::partition::{
     Append, Appended, Fetch, Fetched, HeaderFound, Isolation, ListedOffset, Records,
 };
+use api::queue::{Acquired, AcquiredRange, QueueCommand, QueueError, QueueReply, QueueTopic};
 use api::quota::{Quota, QuotaEntity, Rate, Whom};
 use api::topic::DeletedTopic;
 use api::transaction::{Identity, TransactionListing, TransactionState, TransactionView};
@@ -76,7 +77,7 @@ pub(crate) fn reply_to(command: &Command, prng: &mut Prng) -> Option<Reply> {
         Command::Acl(command) => acl_reply(command, fails).into(),
         // No Kafka request asks for one.
         Command::Audit(command) => command.refused().into(),
-        Command::Queue(command) => command.refused(PartitionError::NotLeader.into())?.into(),
+        Command::Queue(command) => queue_reply(command, prng, fails)?.into(),
         Command::Survey(command) => command.refused(GroupError::NotAvailable).into(),
         Command::Producer(ProducerCommand::InitId) => {
             let identity = (ProducerId::new(1_000), ProducerEpoch::new(0));
@@ -237,6 +238,38 @@ fn fetched(fetch: &Fetch, prng: &mut Prng, fails: bool) -> Result<Fetched, ReadE
     })
 }
 
+fn queue_reply(command: &QueueCommand, prng: &mut Prng, fails: bool) -> Option<QueueReply> {
+    if fails {
+        return command.refused(QueueError::Loading);
+    }
+    let has_some = prng.chance(1, 2);
+    Some(match command {
+        QueueCommand::Acquire(_) => {
+            let mut acquired = Acquired::default();
+            if has_some {
+                acquired.records.push(Bytes::from_static(b"batch"));
+                acquired.ranges.push(AcquiredRange {
+                    first: Offset::ZERO,
+                    last: Offset::new(2),
+                    deliveries: 1,
+                });
+            }
+            QueueReply::Acquired(Ok(acquired))
+        }
+        QueueCommand::AwaitWork { .. } => QueueReply::Woken(Ok(has_some)),
+        QueueCommand::Settle(_) => QueueReply::Settled(Ok(Vec::new())),
+        QueueCommand::Describe(_) => QueueReply::Described(Ok(has_some.then(Box::default))),
+        QueueCommand::Topics => QueueReply::Topics(Ok(vec![QueueTopic {
+            name: "topic".to_owned(),
+            id: TopicId::from_bytes([1; 16]),
+            partitions: 2,
+        }])),
+        QueueCommand::SetStart { start, .. } => QueueReply::Started(Ok(*start)),
+        QueueCommand::Delete(_) => QueueReply::Deleted(Ok(has_some)),
+        _ => return command.refused(PartitionError::NotLeader.into()),
+    })
+}
+
 fn group_reply(command: &GroupCommand, fails: bool) -> GroupReply {
     match command {
         GroupCommand::Join(join) => GroupReply::Joined(joined(join, fails)),
@@ -256,6 +289,13 @@ fn group_reply(command: &GroupCommand, fails: bool) -> GroupReply {
             interval_ms: 5_000,
             assignment: beat.owned.clone(),
         })),
+        GroupCommand::ShareBeat(beat) => GroupReply::Beaten(or_group(fails, || consumer::Beaten {
+            member: beat.member.clone(),
+            epoch: Generation::new(2),
+            interval_ms: 5_000,
+            assignment: Some([crate::coordinator_log::PARTITION].into()),
+        })),
+        GroupCommand::AdmitToQueues { .. } => GroupReply::AdmittedToQueues(or_group(fails, || ())),
         GroupCommand::StreamsBeat(beat) => {
             GroupReply::StreamsBeaten(or_group(fails, || streams_beaten(beat)).map_err(Into::into))
         }

@@ -77,6 +77,9 @@ pub const FETCHES_PER_CONNECTION_MAX: usize = 8;
 /// Members of one consumer group. Kafka's `group.max.size` is unbounded; ours is not.
 pub const GROUP_MEMBERS_MAX: usize = 2_000;
 
+/// Members of one share group: the largest `group.share.max.size` of Kafka.
+pub const SHARE_GROUP_MEMBERS_MAX: usize = 1_000;
+
 /// Tasks of one streams group, each counted once per topic that it reads. An assignment is computed in one turn of a data
 /// core, and the routes for interactive queries name every input.
 pub const STREAMS_INPUTS_MAX: u64 = 20_000;

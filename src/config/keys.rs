@@ -532,14 +532,14 @@ pub(crate) const KEYS: &[Key] = &[
         ValueKind::Duration(1_000, 1_800_000),
         "45s",
         Some("group.consumer.session.timeout.ms"),
-        "Session timeout of the consumer protocol (KIP-848) and of streams groups.",
+        "Session timeout of the consumer protocol (KIP-848), of streams groups and of share groups.",
     ),
     key(
         "group.consumer-heartbeat-interval",
         ValueKind::Duration(100, 600_000),
         "5s",
         Some("group.consumer.heartbeat.interval.ms"),
-        "Heartbeat interval of the consumer protocol and of streams groups; new assignments arrive with a heartbeat.",
+        "Heartbeat interval of the consumer protocol, of streams groups and of share groups; new assignments arrive with a heartbeat.",
     ),
     key(
         "group.session-timeout-min",

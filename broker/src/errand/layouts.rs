@@ -69,7 +69,7 @@ fields! {
     [] TopicId: |id, out| out.raw(id.as_bytes()), |from| from.array().map(Self::from_bytes);
     [] Assignor: |name, out| out.text(name), |from| {
         let name = from.text(FRAME_BYTES_MAX)?;
-        Ok(["uniform", "range"].into_iter().find(|known| *known == name).unwrap_or_default())
+        Ok(["uniform", "range", "simple"].into_iter().find(|known| *known == name).unwrap_or_default())
     };
 }
 

@@ -40,6 +40,9 @@ impl Group {
         if let Some(streams) = &self.streams {
             return streams.view();
         }
+        if let Some(share) = &self.share {
+            return share.view(topics);
+        }
         if self.phase == Phase::Consumer {
             return GroupView {
                 group: self.name.clone(),
@@ -92,6 +95,7 @@ impl Group {
             kind: match self.phase {
                 Phase::Consumer => GroupKind::Consumer,
                 Phase::Streams => GroupKind::Streams,
+                Phase::Share => GroupKind::Share,
                 Phase::Empty
                 | Phase::PreparingRebalance
                 | Phase::CompletingRebalance
@@ -116,10 +120,10 @@ impl Group {
             Phase::PreparingRebalance | Phase::CompletingRebalance | Phase::Stable => {
                 Err(GroupError::NonEmpty)
             }
-            Phase::Consumer | Phase::Streams if self.member_count() > 0 => {
+            Phase::Consumer | Phase::Streams | Phase::Share if self.member_count() > 0 => {
                 Err(GroupError::NonEmpty)
             }
-            Phase::Empty | Phase::Consumer | Phase::Streams => {
+            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Share => {
                 self.retire(effects, now, Some(origin));
                 Ok(())
             }
@@ -143,6 +147,7 @@ impl Group {
             self.readers.forget_group();
         }
         self.end_streams(effects);
+        self.end_share(effects);
         self.enter(Phase::Dead, now.wall);
         debug_assert!(self.pending.is_empty(), "a dead group expects no member");
         debug_assert!(
@@ -179,6 +184,7 @@ impl Group {
     ) -> Result<(), GroupError> {
         match self.phase {
             Phase::Dead => return Err(GroupError::NotFound),
+            Phase::Share => return Err(GroupError::OtherProtocol),
             Phase::Empty | Phase::Consumer | Phase::Streams => {}
             Phase::PreparingRebalance | Phase::CompletingRebalance | Phase::Stable => {
                 if self.protocol_type != CONSUMER_PROTOCOL_TYPE {

@@ -56,7 +56,7 @@ pub struct GroupConfig {
     pub session_timeout_max_ms: u32,
     /// How long the first rebalance of an empty group waits for more members.
     pub initial_rebalance_delay: Duration,
-    /// The session timeout of the consumer and streams protocols.
+    /// The session timeout of the consumer, streams and share protocols.
     pub reader_session: Duration,
     /// Their heartbeat interval, in ms.
     pub reader_interval_ms: u32,

@@ -64,7 +64,7 @@ pub enum Write {
     },
     /// The group became empty; no request waits.
     Emptied,
-    /// Membership changes of the consumer or streams protocol. Answers wait in the group.
+    /// Membership changes of the consumer, streams or share protocol. Answers wait in the group.
     Readers {
         /// Group.
         group: String,

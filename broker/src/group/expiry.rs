@@ -77,12 +77,14 @@ impl Group {
         Remains::Group
     }
 
-    /// Whether it has no members.
+    /// Whether it has no members and may expire.
     fn is_idle(&self) -> bool {
         match self.phase {
             Phase::Empty => true,
             Phase::Consumer | Phase::Streams => self.member_count() == 0,
-            Phase::PreparingRebalance
+            // A share group stands for its queues, which never expire.
+            Phase::Share
+            | Phase::PreparingRebalance
             | Phase::CompletingRebalance
             | Phase::Stable
             | Phase::Dead => false,
@@ -101,7 +103,7 @@ impl Group {
     fn expired(&self, retention: Duration, now: Timestamp) -> BTreeSet<OffsetKey> {
         let is_simple = self.protocol_type.is_empty();
         let subscribed = match self.phase {
-            Phase::Empty | Phase::Consumer | Phase::Streams => Some(BTreeSet::new()),
+            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Share => Some(BTreeSet::new()),
             Phase::Stable => self.subscribed(),
             Phase::PreparingRebalance | Phase::CompletingRebalance | Phase::Dead => None,
         };
@@ -116,6 +118,7 @@ impl Group {
             Phase::Empty
             | Phase::Consumer
             | Phase::Streams
+            | Phase::Share
             | Phase::Stable
             | Phase::PreparingRebalance
             | Phase::CompletingRebalance

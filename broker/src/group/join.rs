@@ -75,7 +75,7 @@ impl Group {
             "the client id was clipped"
         );
         debug_assert!(
-            !matches!(self.phase, Phase::Consumer | Phase::Streams),
+            !matches!(self.phase, Phase::Consumer | Phase::Streams | Phase::Share),
             "other protocols have their own join"
         );
         debug_assert!(!join.protocols.is_empty(), "the join was validated");
@@ -190,7 +190,7 @@ impl Group {
                 self.park_join(effects, &id, origin);
                 self.prepare_rebalance(effects, now);
             }
-            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Dead => {
+            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Share | Phase::Dead => {
                 return Err(GroupError::UnknownMember);
             }
         }
@@ -315,7 +315,7 @@ impl Group {
             Phase::Empty | Phase::CompletingRebalance | Phase::Stable => {
                 self.prepare_rebalance(effects, now);
             }
-            Phase::Consumer | Phase::Streams | Phase::Dead => {}
+            Phase::Consumer | Phase::Streams | Phase::Share | Phase::Dead => {}
         }
     }
 
@@ -407,7 +407,7 @@ impl Group {
             }
             Phase::Stable | Phase::CompletingRebalance => self.prepare_rebalance(effects, now),
             Phase::PreparingRebalance => self.try_complete_join(effects, now),
-            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Dead => {}
+            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Share | Phase::Dead => {}
         }
     }
 

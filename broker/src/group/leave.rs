@@ -23,7 +23,7 @@ impl Group {
         members: &[(String, Option<String>)],
     ) -> Result<Vec<Result<(), GroupError>>, GroupError> {
         debug_assert!(
-            !matches!(self.phase, Phase::Consumer | Phase::Streams),
+            !matches!(self.phase, Phase::Consumer | Phase::Streams | Phase::Share),
             "other protocols have their own leave"
         );
         if self.phase == Phase::Dead {

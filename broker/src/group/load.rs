@@ -19,7 +19,7 @@ use super::readers::Loaded;
 use super::readers::records::Part;
 use super::records::{self, GroupValue, MemberValue, OffsetValue, RecordError, RecordKey};
 use super::state::{Group, Member, Phase};
-use super::streams;
+use super::{share, streams};
 use crate::coordinator::{Deadline, Replayed, Topics, WriteId};
 
 /// The state replayed so far.
@@ -35,6 +35,8 @@ pub(super) struct Loading {
     readers: BTreeMap<String, Loaded>,
     /// Streams groups.
     streams: BTreeMap<String, streams::Loaded>,
+    /// Share groups.
+    shares: BTreeMap<String, share::Loaded>,
     /// Topics that were deleted meanwhile.
     pub deleted_topics: BTreeSet<String>,
 }
@@ -99,6 +101,10 @@ impl Loading {
                 let loaded = self.streams.entry(group).or_default();
                 loaded.replay(piece, value, timestamp)?;
             }
+            RecordKey::Readers {
+                group,
+                part: Part::Share(entry),
+            } => self.shares.entry(group).or_default().replay(entry, value)?,
             RecordKey::Readers { group, part } => {
                 let is_group = value.is_some() && part == Part::Epoch;
                 let loaded = self.readers.entry(group.clone()).or_default();
@@ -182,7 +188,9 @@ impl Loading {
         }
         self.readers.retain(|_, loaded| !loaded.is_nothing());
         self.streams.retain(|_, loaded| !loaded.is_nothing());
+        self.shares.retain(|_, loaded| !loaded.is_nothing());
         let names = self.offsets.keys().chain(self.groups.keys());
+        let names = names.chain(self.shares.keys());
         let names = names.chain(self.readers.keys()).chain(self.streams.keys());
         let names: BTreeSet<String> = names.chain(undecided.keys()).cloned().collect();
         let mut groups = Vec::with_capacity(names.len());
@@ -195,6 +203,9 @@ impl Loading {
                 loaded.restore(&mut group, effects, now);
             }
             if let Some(loaded) = self.streams.remove(&group.name) {
+                loaded.restore(&mut group, effects, (now, topics));
+            }
+            if let Some(loaded) = self.shares.remove(&group.name) {
                 loaded.restore(&mut group, effects, (now, topics));
             }
             for (key, (value, write)) in self.offsets.remove(&group.name).unwrap_or_default() {
@@ -213,6 +224,7 @@ impl Loading {
         debug_assert!(self.groups.is_empty(), "every classic group is restored");
         debug_assert!(self.readers.is_empty(), "every consumer group is restored");
         debug_assert!(self.streams.is_empty(), "every streams group is restored");
+        debug_assert!(self.shares.is_empty(), "every share group is restored");
         groups
     }
 }

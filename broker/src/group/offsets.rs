@@ -378,6 +378,9 @@ impl Group {
         (now, transaction): (Now, Option<Identity>),
         key: &MemberKey,
     ) -> Result<(), GroupError> {
+        if self.phase == Phase::Share {
+            return Err(GroupError::OtherProtocol);
+        }
         let names_nobody = key.member.is_empty() && key.instance.is_none();
         let is_of_producer = transaction.is_some() && key.generation.is_none() && names_nobody;
         if is_of_producer && self.phase != Phase::Dead {
@@ -396,7 +399,8 @@ impl Group {
             | Phase::PreparingRebalance
             | Phase::CompletingRebalance
             | Phase::Stable
-            | Phase::Streams => {}
+            | Phase::Streams
+            | Phase::Share => {}
         }
         self.validate_member(&key.member, key.instance.as_deref())?;
         if key.generation != Some(self.generation) {

@@ -288,7 +288,7 @@ impl Group {
         match self.phase {
             Phase::Stable | Phase::CompletingRebalance => self.prepare_rebalance(effects, now),
             Phase::PreparingRebalance => self.try_complete_join(effects, now),
-            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Dead => {}
+            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Share | Phase::Dead => {}
         }
     }
 

@@ -46,7 +46,7 @@ pub(super) enum RecordKey {
         /// Group.
         group: String,
     },
-    /// A part of a group of the consumer or streams protocol.
+    /// A part of a group of the consumer, streams or share protocol.
     Readers {
         /// Group.
         group: String,
@@ -183,7 +183,7 @@ pub(super) fn decode_key(bytes: &[u8]) -> Result<RecordKey, RecordError> {
             .text()
             .map(|group| RecordKey::Group { group })
             .ok_or(RecordError::Malformed),
-        version @ (3 | 5..=8 | 17 | 19..=23) => Part::read(version, &mut reader)
+        version @ (3 | 5..=8 | 10 | 11 | 15 | 17 | 19..=23) => Part::read(version, &mut reader)
             .map(|(group, part)| RecordKey::Readers { group, part })
             .ok_or(RecordError::Malformed),
         version => Err(RecordError::UnknownVersion(version)),

@@ -44,7 +44,7 @@ impl Groups {
                     group.write_readers(effects);
                 }
                 match group.phase {
-                    Phase::Streams => {
+                    Phase::Streams | Phase::Share => {
                         refuse_join(effects, place.origin, GroupError::InconsistentProtocol, "")
                     }
                     Phase::Consumer => group.join_readers(effects, place, join, topics),
@@ -118,7 +118,9 @@ impl Groups {
                 group.answer_written(effects, origin, GroupReply::Left(Ok(results)));
                 return group.recount_memory(effects);
             }
-            Some(group) if group.phase == Phase::Streams => Err(GroupError::UnknownMember),
+            Some(group) if matches!(group.phase, Phase::Streams | Phase::Share) => {
+                Err(GroupError::UnknownMember)
+            }
             Some(group) => {
                 let result = group.leave(&mut self.effects, now, &leave.members);
                 group.recount_memory(&mut self.effects);

@@ -20,6 +20,7 @@ use super::effects::{Effects, TimerKey};
 use super::offsets::OffsetTable;
 use super::readers::Readers;
 use super::records::{self, GroupValue, MemberValue};
+use super::share::Share;
 use super::streams::Streams;
 use super::subscription::{CONSUMER_PROTOCOL_TYPE, subscribed_topics};
 use crate::coordinator::{Deadline, Record};
@@ -34,7 +35,7 @@ model::transitions! {
     /// Life of a group.  spec: docs/design/kafka.md#classic-groups
     pub enum Phase {
         /// No members.
-        Empty => [PreparingRebalance, Consumer, Streams, Dead],
+        Empty => [PreparingRebalance, Consumer, Streams, Share, Dead],
         /// Members are joining.
         PreparingRebalance => [CompletingRebalance, Empty, Consumer],
         /// Members wait for the leader's assignment.
@@ -45,6 +46,8 @@ model::transitions! {
         Consumer => [Empty, Stable, Dead],
         /// The broker assigns tasks to its members, if it has any; `streams` knows them.  spec: KIP-1071
         Streams => [Empty],
+        /// Its members, if it has any, share partitions; `share` knows them.  spec: KIP-932
+        Share => [Empty],
         /// Its tombstones are being written; back to `Empty` if that fails.
         Dead => [Empty],
     }
@@ -168,6 +171,8 @@ pub(super) struct Group {
     pub readers: Readers,
     /// Topology and members of a streams group. Its batches and waiting answers are kept by `readers`.
     pub streams: Option<Box<Streams>>,
+    /// Members of a share group. Its batches and waiting answers are kept by `readers`.
+    pub share: Option<Box<Share>>,
     /// Committed offsets.
     pub offsets: OffsetTable,
     /// Sum of the members' weights.
@@ -201,6 +206,7 @@ impl Group {
             expiry: Deadline::default(),
             readers: Readers::default(),
             streams: None,
+            share: None,
             offsets: OffsetTable::default(),
             members_bytes: 0,
             counted: 0,
@@ -213,6 +219,11 @@ impl Group {
             self.streams.is_some(),
             self.phase == Phase::Streams,
             "only a streams group has a topology"
+        );
+        debug_assert_eq!(
+            self.share.is_some(),
+            self.phase == Phase::Share,
+            "only a share group has workers"
         );
         debug_assert!(
             self.readers.is_empty() || self.phase == Phase::Consumer,
@@ -262,7 +273,8 @@ impl Group {
         );
         let given_out = MEMBER_BYTES * self.pending.len();
         let streams = self.streams.as_deref().map_or(0, Streams::bytes);
-        let members = self.members_bytes + given_out + self.readers.bytes() + streams;
+        let share = self.share.as_deref().map_or(0, Share::bytes);
+        let members = self.members_bytes + given_out + self.readers.bytes() + streams + share;
         GROUP_BYTES + self.name.len() + members + self.offsets.bytes()
     }
 
@@ -297,6 +309,10 @@ impl Group {
                 .streams
                 .as_deref()
                 .map_or(GroupState::Empty, Streams::state),
+            Phase::Share => self
+                .share
+                .as_deref()
+                .map_or(GroupState::Empty, Share::state),
             Phase::Dead => GroupState::Dead,
         }
     }
@@ -304,7 +320,8 @@ impl Group {
     /// How many members it has, of any protocol.
     pub(super) fn member_count(&self) -> usize {
         let threads = self.streams.as_deref().map_or(0, Streams::len);
-        self.members.len() + self.readers.len() + threads
+        let workers = self.share.as_deref().map_or(0, Share::len);
+        self.members.len() + self.readers.len() + threads + workers
     }
 
     /// Whether the broker may have told a member to read this topic.
@@ -581,7 +598,10 @@ impl Group {
             "no record overtakes a pending assignment"
         );
         debug_assert!(
-            !matches!(self.phase, Phase::Consumer | Phase::Streams | Phase::Dead),
+            !matches!(
+                self.phase,
+                Phase::Consumer | Phase::Streams | Phase::Share | Phase::Dead
+            ),
             "only a live classic group has this record"
         );
         let member = |(id, member): (&String, &Member)| MemberValue {

@@ -52,6 +52,7 @@ impl Group {
             | Phase::Empty
             | Phase::Consumer
             | Phase::Streams
+            | Phase::Share
             | Phase::Dead => {}
         }
     }
@@ -75,7 +76,7 @@ impl Group {
         match self.phase {
             Phase::PreparingRebalance => Err(GroupError::RebalanceInProgress),
             Phase::CompletingRebalance | Phase::Stable => Ok(()),
-            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Dead => {
+            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Share | Phase::Dead => {
                 Err(GroupError::UnknownMember)
             }
         }
@@ -231,7 +232,7 @@ impl Group {
         match self.phase {
             Phase::PreparingRebalance => Err(GroupError::RebalanceInProgress),
             Phase::CompletingRebalance | Phase::Stable => Ok(()),
-            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Dead => {
+            Phase::Empty | Phase::Consumer | Phase::Streams | Phase::Share | Phase::Dead => {
                 Err(GroupError::UnknownMember)
             }
         }

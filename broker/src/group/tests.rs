@@ -18,6 +18,7 @@ mod readers_mixed;
 mod readers_moves;
 mod readers_random;
 mod room;
+mod share;
 mod statics;
 pub(super) mod streams;
 mod streams_random;

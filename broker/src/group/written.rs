@@ -143,6 +143,7 @@ impl Groups {
                 {
                     group.enter(Phase::Empty, now.wall);
                     group.readers.remember(parts.iter().cloned());
+                    group.revive_share(effects, now);
                 }
                 self.answer_failed(then, GroupError::Storage);
             }
@@ -266,6 +267,7 @@ impl Group {
         self.let_go(effects);
         self.abandon_readers(effects);
         self.end_streams(effects);
+        self.end_share(effects);
         let ids: Vec<String> = self.members.keys().cloned().collect();
         for id in ids {
             if let Some(mut member) = self.remove(effects, &id) {

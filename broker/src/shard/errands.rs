@@ -47,6 +47,8 @@ pub(super) enum Purpose {
     Marker(TopicPartition, Marked),
     /// A queue writes dead letters to this topic.
     DeadLetters(super::dead_letters::Letters, model::ids::TopicId),
+    /// The coordinator of a share group deletes or begins a queue.
+    Chore,
     /// One attempt at a guest's command.
     Relay(Origin),
     /// The errand of another broker.
@@ -110,10 +112,7 @@ impl Shard {
     /// Sends a command of the shard itself to the leader of its partition.
     pub(super) fn ask(&mut self, now: Now, purpose: Purpose, command: Command) {
         debug_assert!(
-            matches!(
-                purpose,
-                Purpose::Join(..) | Purpose::Marker(..) | Purpose::DeadLetters(..)
-            ),
+            !matches!(purpose, Purpose::Relay(_) | Purpose::Served(..)),
             "guests' commands are relayed"
         );
         let leader = self
@@ -308,6 +307,7 @@ impl Shard {
             Purpose::Join(log, producer) => self.joined(now, (log, producer), &answer),
             Purpose::Marker(_, marked) => self.marked(now, &marked, answer),
             Purpose::DeadLetters(letters, topic) => self.mailed(now, (letters, topic), answer),
+            Purpose::Chore => self.chore_answered(now, answer),
             Purpose::Relay(origin) => self.relayed(now, origin, answer),
             Purpose::Served(asker, errand) => {
                 let own = self.errands.served.remove(&(errand.from, errand.number));

@@ -91,7 +91,7 @@ impl Shard {
             let of = (&membership, producer);
             return self.commit_in_transaction(now, (origin, command), of);
         }
-        self.tell_group(now, origin, command);
+        self.tell_group_or_queues(now, origin, command);
     }
 
     pub(super) fn tell_group(&mut self, now: Now, origin: Origin, command: GroupCommand) {
@@ -231,6 +231,7 @@ impl Shard {
             "writes in flight get their real outcome first"
         );
         self.abandon_joins();
+        self.abandon_chores();
         self.abandon_relays(now);
         self.abandon_queues(now);
         self.groups.unload_all();

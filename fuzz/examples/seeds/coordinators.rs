@@ -189,7 +189,18 @@ pub(crate) fn scripts() -> Vec<Seed> {
         step(8, 60, b""),
         step(0, 0, &subscription),
     ];
+    let share = [
+        step(10, 0, b""),
+        step(9, 1, b"topic other"),
+        step(9, 2, b"topic"),
+        step(7, 0, b""),
+        step(4, 0, b""),
+        step(9, 0xf9, b""),
+        step(8, 60, b""),
+        step(5, 0, b""),
+    ];
     vec![
+        ("share".to_owned(), share.concat()),
         ("migration".to_owned(), migration.concat()),
         ("streams".to_owned(), streams.concat()),
     ]

@@ -27,7 +27,7 @@ impl Group {
     pub(super) const fn check_managed(&self) -> Result<(), GroupError> {
         match self.phase {
             Phase::Consumer => Ok(()),
-            Phase::Streams => Err(GroupError::OtherProtocol),
+            Phase::Streams | Phase::Share => Err(GroupError::OtherProtocol),
             Phase::Dead => Err(GroupError::NotAvailable),
             Phase::Empty
             | Phase::PreparingRebalance
@@ -48,7 +48,7 @@ impl Group {
     ) -> Result<(), GroupError> {
         match self.phase {
             Phase::Consumer => return Ok(()),
-            Phase::Streams => return Err(GroupError::OtherProtocol),
+            Phase::Streams | Phase::Share => return Err(GroupError::OtherProtocol),
             Phase::Dead => return Err(GroupError::NotAvailable),
             Phase::Empty
             | Phase::PreparingRebalance

@@ -29,6 +29,9 @@ impl Group {
         if let Some(streams) = &mut self.streams {
             parts.extend(streams.take_changed().into_iter().map(Part::Streams));
         }
+        if let Some(share) = &mut self.share {
+            parts.extend(share.take_changed().into_iter().map(Part::Share));
+        }
         if self.is_assigning && parts.remove(&Part::Classic) {
             // A record with new assignments is in flight. One with the current assignments must not
             // follow it.
@@ -66,6 +69,12 @@ impl Group {
                 ..records::tombstone(&self.name, part)
             };
         }
+        if let (Part::Share(entry), Some(share)) = (part, &self.share) {
+            return Record {
+                value: share.value(entry),
+                ..records::tombstone(&self.name, part)
+            };
+        }
         let is_managed = self.phase == Phase::Consumer;
         if *part != Part::Classic {
             return records::record(&self.name, part, (&self.readers, is_managed));
@@ -74,7 +83,7 @@ impl Group {
             !self.is_assigning,
             "old assignments never overwrite new ones"
         );
-        match is_managed || self.phase == Phase::Streams {
+        match is_managed || matches!(self.phase, Phase::Streams | Phase::Share) {
             true => group_tombstone(&self.name),
             false => self.record(None),
         }
@@ -214,6 +223,7 @@ fn refused(reply: GroupReply, error: GroupError) -> GroupReply {
             member: joined.member,
         })),
         GroupReply::StreamsBeaten(Ok(_)) => GroupReply::StreamsBeaten(Err(error.into())),
+        GroupReply::AdmittedToQueues(Ok(())) => GroupReply::AdmittedToQueues(Err(error)),
         GroupReply::Synced(Ok(_)) => GroupReply::Synced(Err(error)),
         GroupReply::Left(Ok(_)) => GroupReply::Left(Err(error)),
         other => other,

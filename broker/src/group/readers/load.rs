@@ -44,12 +44,12 @@ impl Loaded {
         timestamp: Timestamp,
     ) -> Result<(), RecordError> {
         debug_assert!(
-            !matches!(part, Part::Streams(_)),
-            "streams records have their own replay"
+            !matches!(part, Part::Streams(_) | Part::Share(_)),
+            "streams and share groups have their own replay"
         );
         self.changed = self.changed.max(timestamp);
         match &part {
-            Part::Classic | Part::Streams(_) => {}
+            Part::Classic | Part::Streams(_) | Part::Share(_) => {}
             Part::Epoch => self.epoch = value.map(records::epoch).transpose()?,
             Part::TargetEpoch => {
                 let epoch = value.map(records::epoch).transpose()?;

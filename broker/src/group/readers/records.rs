@@ -20,6 +20,7 @@ use crate::coordinator::wire::{
     Reader as Fields, RecordError, put_compact_text, put_text, put_varint,
 };
 use crate::group::effects::TimerKey;
+use crate::group::share::records::{EPOCH_KEY, Entry, MEMBER_KEY, TOPICS_KEY};
 use crate::group::streams::records::Piece;
 
 /// Version of every value: the first, in the flexible form.
@@ -46,6 +47,8 @@ pub enum Part {
     Standing(String),
     /// A record of a streams group.
     Streams(Piece),
+    /// A record of a share group.
+    Share(Entry),
 }
 
 impl Part {
@@ -59,6 +62,9 @@ impl Part {
             Self::Target(_) => 7,
             Self::Standing(_) => 8,
             Self::Streams(piece) => piece.key_version(),
+            Self::Share(Entry::Member(_)) => MEMBER_KEY,
+            Self::Share(Entry::Epoch) => EPOCH_KEY,
+            Self::Share(Entry::Topics) => TOPICS_KEY,
         }
     }
 
@@ -71,6 +77,9 @@ impl Part {
             6 => Self::TargetEpoch,
             7 => Self::Target(fields.text()?),
             8 => Self::Standing(fields.text()?),
+            MEMBER_KEY => Self::Share(Entry::Member(fields.text()?)),
+            TOPICS_KEY => Self::Share(Entry::Topics),
+            EPOCH_KEY => Self::Share(Entry::Epoch),
             _ => Self::Streams(Piece::read(version, fields)?),
         };
         Some((group, part))
@@ -90,8 +99,14 @@ pub(super) fn tombstone(group: &str, part: &Part) -> Record {
     key.put_i16(part.key_version());
     put_text(&mut key, group);
     match part {
-        Part::Classic | Part::Epoch | Part::TargetEpoch => {}
-        Part::Member(id) | Part::Target(id) | Part::Standing(id) => put_text(&mut key, id),
+        Part::Classic
+        | Part::Epoch
+        | Part::TargetEpoch
+        | Part::Share(Entry::Epoch | Entry::Topics) => {}
+        Part::Member(id)
+        | Part::Target(id)
+        | Part::Standing(id)
+        | Part::Share(Entry::Member(id)) => put_text(&mut key, id),
         Part::Streams(piece) => {
             if let Some(id) = piece.member() {
                 put_text(&mut key, id);
@@ -110,7 +125,7 @@ pub(super) fn record(group: &str, part: &Part, (readers, is_managed): (&Readers,
     out.put_i16(VALUE_VERSION);
     let member = |id: &String| readers.members.get(id).filter(|_| is_managed);
     let is_there = match part {
-        Part::Classic | Part::Streams(_) => false,
+        Part::Classic | Part::Streams(_) | Part::Share(_) => false,
         Part::Epoch => {
             put_epoch(&mut out, readers.epoch);
             put_varint(&mut out, 1);

@@ -38,6 +38,9 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::broker("group.share.delivery.count.limit", Int, Some("5"), "Default of share.delivery.count.limit.").checked(super::group_keys::DELIVERIES).dynamic(),
     KeyDef::broker("group.share.partition.max.record.locks", Int, Some("2000"), "Default of share.partition.max.record.locks.").checked(super::group_keys::LOCKS).dynamic(),
     KeyDef::broker("group.share.record.lock.duration.ms", Int, Some("30000"), "Default of share.record.lock.duration.ms.").checked(super::group_keys::LOCK_MS).dynamic(),
+    KeyDef::broker("group.share.heartbeat.interval.ms", Int, Some("5000"), "How often a member of a share group sends a heartbeat, milliseconds; the same as group.consumer.heartbeat.interval.ms.").checked(Check::int_from(1)),
+    KeyDef::broker("group.share.max.size", Int, Some("1000"), "Members of one share group; fixed.").checked(Check::Range(1_000, 1_000)),
+    KeyDef::broker("group.share.session.timeout.ms", Int, Some("45000"), "How long a member of a share group may be silent, milliseconds; the same as group.consumer.session.timeout.ms.").checked(Check::int_from(1)),
     KeyDef::broker("group.streams.heartbeat.interval.ms", Int, Some("5000"), "How often a member of a streams group sends a heartbeat, milliseconds; the same as group.consumer.heartbeat.interval.ms.").checked(Check::int_from(1)),
     KeyDef::broker("group.streams.initial.rebalance.delay.ms", Int, Some("3000"), "How long a new streams group waits for more members, milliseconds; the same as group.initial.rebalance.delay.ms.").checked(Check::int_from(0)),
     KeyDef::broker("group.streams.session.timeout.ms", Int, Some("45000"), "How long a member of a streams group may be silent, milliseconds; the same as group.consumer.session.timeout.ms.").checked(Check::int_from(1)),
@@ -107,10 +110,14 @@ pub fn field(config: &BrokerConfig, name: &str) -> Option<std::string::String> {
         "auto.create.topics.enable" => config.auto_create_topics.to_string(),
         "broker.id" | "node.id" => config.broker.to_string(),
         "default.replication.factor" => config.replication_factor_default?.to_string(),
-        "group.consumer.heartbeat.interval.ms" | "group.streams.heartbeat.interval.ms" => {
+        "group.consumer.heartbeat.interval.ms"
+        | "group.share.heartbeat.interval.ms"
+        | "group.streams.heartbeat.interval.ms" => {
             config.group_consumer_heartbeat_interval_ms.to_string()
         }
-        "group.consumer.session.timeout.ms" | "group.streams.session.timeout.ms" => {
+        "group.consumer.session.timeout.ms"
+        | "group.share.session.timeout.ms"
+        | "group.streams.session.timeout.ms" => {
             config.group_consumer_session_timeout_ms.to_string()
         }
         "group.initial.rebalance.delay.ms" | "group.streams.initial.rebalance.delay.ms" => {

@@ -37,7 +37,7 @@ pub const KEYS: &[KeyDef] = &[
         .checked(Check::int_from(0)),
     KeyDef::topic("rapidmq.retry.backoff.ms", Int, "0", "Pause before a share group is given a record for the second time, milliseconds. It doubles with each delivery.")
         .checked(Check::int_from(0)),
-    KeyDef::topic("share.assignment.interval.ms", Int, "1000", "Least time between two assignments of a share group, milliseconds. Without effect until there are share groups.")
+    KeyDef::topic("share.assignment.interval.ms", Int, "1000", "Least time between two assignments of a share group, milliseconds. Without effect: every heartbeat gets the present assignment.")
         .checked(ASSIGNMENT_MS).stored()
         .defaults_from(&[Synonym::same("group.share.assignment.interval.ms")]),
     KeyDef::topic("share.auto.offset.reset", String, "latest", "Where a share group begins to read: earliest, latest, or by_duration: and how long ago.")
@@ -45,8 +45,8 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::topic("share.delivery.count.limit", Int, "5", "How often a share group is given a record before it gives the record up.")
         .checked(DELIVERIES)
         .defaults_from(&[Synonym::same("group.share.delivery.count.limit")]),
-    KeyDef::topic("share.heartbeat.interval.ms", Int, "5000", "How often a member of a share group is to be heard of, milliseconds. Without effect until there are share groups.")
-        .checked(HEARTBEAT_MS).stored()
+    KeyDef::topic("share.heartbeat.interval.ms", Int, "5000", "How often a member of a share group is to be heard of, milliseconds.")
+        .checked(HEARTBEAT_MS)
         .defaults_from(&[Synonym::same("group.share.heartbeat.interval.ms")]),
     KeyDef::topic("share.isolation.level", String, "read_uncommitted", "Whether a share group gets records of open and aborted transactions.")
         .checked(Check::OneOf(&["read_committed", "read_uncommitted"])),
@@ -57,8 +57,8 @@ pub const KEYS: &[KeyDef] = &[
         .checked(LOCK_MS)
         .defaults_from(&[Synonym::same("group.share.record.lock.duration.ms")]),
     KeyDef::topic("share.renew.acknowledge.enable", Boolean, "true", "Whether a member of a share group may keep a record for longer."),
-    KeyDef::topic("share.session.timeout.ms", Int, "45000", "Silence after which a member of a share group is gone, milliseconds. Without effect until there are share groups.")
-        .checked(SESSION_MS).stored()
+    KeyDef::topic("share.session.timeout.ms", Int, "45000", "Silence after which a member of a share group is gone, milliseconds.")
+        .checked(SESSION_MS)
         .defaults_from(&[Synonym::same("group.share.session.timeout.ms")]),
     KeyDef::topic("streams.assignment.interval.ms", Int, "1000", "Least time between two assignments of a streams group, milliseconds.")
         .checked(ASSIGNMENT_MS)

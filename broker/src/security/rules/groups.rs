@@ -12,6 +12,7 @@ use api::access::Operation::{self, Delete, Describe, Read, Write};
 use api::access::Resource::{Cluster, Group, Topic, TransactionalId};
 use api::error::GroupError;
 use api::group::consumer::Beat;
+use api::group::share::QueueWork;
 use api::group::streams::Topology;
 use api::group::{Commit, CommittedQuery};
 use api::metadata::TopicKey;
@@ -34,6 +35,18 @@ pub(super) fn group(judge: &mut Judge<'_>, command: &mut GroupCommand) -> Ruling
             topics.try_for_each(|topic| judge.require(Describe, Topic(topic)))?;
             Ok(Review::None)
         }
+        GroupCommand::ShareBeat(beat) => {
+            judge.require(Read, Group(&beat.group))?;
+            let mut topics = beat.topics.iter().flatten();
+            topics.try_for_each(|topic| judge.require(Describe, Topic(topic)))?;
+            Ok(Review::None)
+        }
+        // The commands for the queues follow, and are audited.
+        GroupCommand::AdmitToQueues { group, work } => match work {
+            QueueWork::Describe => needs(judge, Describe, Group(group)),
+            QueueWork::Start => needs(judge, Read, Group(group)),
+            QueueWork::Delete => needs(judge, Delete, Group(group)),
+        },
         GroupCommand::Commit(command) => commit(judge, command),
         GroupCommand::FetchCommitted(query) => fetch_committed(judge, query),
         GroupCommand::Describe { group } => {
