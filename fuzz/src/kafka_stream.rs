@@ -100,7 +100,7 @@ impl Connection {
         self.converse();
     }
 
-    /// Lets time pass until nothing is due.
+    /// Lets time pass until nothing is due, and disconnects.
     pub(crate) fn finish(&mut self) {
         for _ in 0..ROUNDS_MAX {
             let Some(due) = self.session.poll_timeout() else {
@@ -111,6 +111,7 @@ impl Connection {
             self.is_open &= outcome.is_ok();
             self.converse();
         }
+        self.session.handle_close(self.now, &mut self.commands);
     }
 
     fn converse(&mut self) {

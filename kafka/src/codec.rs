@@ -1,6 +1,6 @@
 //! The wire format of messages.
 //!
-//! Owns: which codec serves which API: `kafka-wire` for all but Produce and Fetch, which are
+//! Owns: which codec serves which API: `kafka-wire` for all but Produce, Fetch, ShareFetch and ShareAcknowledge, which are
 //! hand-written here so that records are neither copied nor re-framed; input that `kafka-wire`
 //! refuses but Kafka accepts.
 //! Never: decides what a message means; handlers do.
@@ -13,6 +13,7 @@ mod leaders;
 pub(crate) mod names;
 pub(crate) mod produce;
 pub(crate) mod read;
+pub(crate) mod share;
 #[cfg(test)]
 mod tests;
 pub(crate) mod text;

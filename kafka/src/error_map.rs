@@ -13,6 +13,7 @@ use api::error::{
     AppendError, DeleteRecordsError, GroupError, MetadataError, PartitionError, ReadError,
     TransactionError,
 };
+use api::queue::QueueError;
 use model::batch::BatchError;
 
 /// Error codes that are sent.
@@ -114,9 +115,13 @@ pub(crate) enum Code {
     UnknownSubscriptionId = 117,
     TelemetryTooLarge = 118,
     TransactionAbortable = 120,
+    InvalidRecordState = 121,
+    ShareSessionNotFound = 122,
+    InvalidShareSessionEpoch = 123,
     InvalidRegularExpression = 128,
     RebootstrapRequired = 129,
     StreamsInvalidTopology = 130,
+    ShareSessionLimitReached = 133,
 }
 
 impl Code {
@@ -265,6 +270,18 @@ pub(crate) fn read(error: &ReadError) -> Code {
         ReadError::Damaged { .. } => Code::KafkaStorageError,
         // The response names the broker in a field of its own.
         ReadError::Referred(_) => Code::None,
+    }
+}
+
+/// The code for an error of a queue.
+pub(crate) fn queue(error: &QueueError) -> Code {
+    match error {
+        QueueError::Partition(error) => partition_read(error),
+        QueueError::Loading => Code::ReplicaNotAvailable,
+        QueueError::UnknownQueue | QueueError::NotHeld(_) => Code::InvalidRecordState,
+        QueueError::Invalid(_) => Code::InvalidRequest,
+        // Java's share consumer fails at every code of a fetch that it does not retry.
+        QueueError::LimitReached(_) | QueueError::Unconfirmed(_) => Code::KafkaStorageError,
     }
 }
 

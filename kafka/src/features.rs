@@ -25,6 +25,11 @@ pub(crate) const FEATURES: &[Feature] = &[
         name: "group.version",
         level: 1,
     },
+    // There are share groups, with dead-letter topics.  spec: KIP-932, KIP-1191
+    Feature {
+        name: "share.version",
+        level: 2,
+    },
     // There are streams groups.  spec: KIP-1071
     Feature {
         name: "streams.version",

@@ -17,7 +17,7 @@ use crate::codec::{self, Few, ResponseError, ResponseHeader};
 use crate::config::KafkaConfig;
 use crate::error_map::Code;
 use crate::frame::Request;
-use crate::handlers::{Appends, Sessions};
+use crate::handlers::{Appends, Sessions, ShareSession};
 use crate::jobs::Jobs;
 use crate::tab::Tab;
 use crate::telemetry::Telemetry;
@@ -84,6 +84,8 @@ pub(crate) struct Kept {
     pub(crate) names: Names,
     /// Its fetch session.
     pub(crate) sessions: Sessions,
+    /// Its share session.
+    pub(crate) share: Option<Box<ShareSession>>,
     /// Its software and telemetry state.
     pub(crate) telemetry: Telemetry,
     /// Whether the headers of its compressed batches are trusted.

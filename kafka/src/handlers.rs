@@ -58,6 +58,9 @@ mod push_telemetry;
 mod rights;
 mod sasl;
 mod scram_credentials;
+mod share_fetch;
+mod share_group;
+mod share_offsets;
 mod streams_group_describe;
 mod streams_group_heartbeat;
 mod sync_group;
@@ -72,7 +75,10 @@ mod write_txn_markers;
 use api::SessionError;
 
 pub(crate) use self::fetch::Sessions;
+use self::get_telemetry_subscriptions::start as subscriptions;
 pub(crate) use self::produce::Appends;
+pub(crate) use self::share_fetch::ShareSession;
+use self::share_group::start as members;
 use crate::frame::Request;
 use crate::gather::{Call, Response, Step, in_turn};
 use crate::versions::ApiKey;
@@ -123,6 +129,11 @@ pub(crate) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         ApiKey::ConsumerGroupDescribe => in_turn(call, request, consumer_group_describe::start),
         ApiKey::StreamsGroupHeartbeat => in_turn(call, request, streams_group_heartbeat::start),
         ApiKey::StreamsGroupDescribe => in_turn(call, request, streams_group_describe::start),
+        ApiKey::ShareGroupHeartbeat | ApiKey::ShareGroupDescribe => members(call, request),
+        ApiKey::ShareFetch | ApiKey::ShareAcknowledge => share_fetch::start(call, &request),
+        ApiKey::DescribeShareGroupOffsets => share_offsets::describe(call, request),
+        ApiKey::AlterShareGroupOffsets => share_offsets::alter(call, request),
+        ApiKey::DeleteShareGroupOffsets => share_offsets::delete(call, request),
         ApiKey::DescribeProducers => in_turn(call, request, describe_producers::start),
         ApiKey::ListTransactions => in_turn(call, request, list_transactions::start),
         ApiKey::DescribeTransactions => in_turn(call, request, describe_transactions::start),
@@ -134,9 +145,7 @@ pub(crate) fn start(call: &mut Call<'_>, request: Request) -> Result<Step, Sessi
         ApiKey::ElectLeaders => in_turn(call, request, elect_leaders::start),
         ApiKey::AlterPartitionReassignments => in_turn(call, request, alter_reassignments::start),
         ApiKey::ListPartitionReassignments => in_turn(call, request, list_reassignments::start),
-        ApiKey::GetTelemetrySubscriptions => {
-            in_turn(call, request, get_telemetry_subscriptions::start)
-        }
+        ApiKey::GetTelemetrySubscriptions => in_turn(call, request, subscriptions),
         ApiKey::PushTelemetry => in_turn(call, request, push_telemetry::start),
         ApiKey::ListConfigResources => in_turn(call, request, list_config_resources::start),
         ApiKey::DescribeTopicPartitions => in_turn(call, request, describe_topic_partitions::start),

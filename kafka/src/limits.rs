@@ -33,6 +33,12 @@ pub(crate) const DESCRIBED_ELEMENTS_MAX: usize = 10_000;
 /// Topic partitions in one Produce or Fetch request.
 pub(crate) const REQUEST_PARTITIONS_MAX: usize = 200_000;
 
+/// Partitions of one share session. An idle fetch asks each of them in turn, and then waits at all of them.
+pub(crate) const SHARE_PARTITIONS_MAX: usize = 10_000;
+
+/// Ranges with a verdict in one request, of all its partitions. One byte on the wire can become a range of 48.
+pub(crate) const SHARE_RANGES_MAX: usize = 200_000;
+
 /// Tagged fields of one struct. Kafka defines at most three; a proxy may add some.
 pub(crate) const TAGGED_FIELDS_MAX: usize = 64;
 

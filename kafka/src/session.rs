@@ -342,13 +342,14 @@ impl Session for KafkaSession {
         self.verdict()
     }
 
-    // Appends end by themselves; parked fetches are cancelled.
+    // Appends end by themselves; parked fetches are cancelled, and locked records released.
     fn handle_close(&mut self, now: Now, out: &mut CommandSink) {
         self.reading = Reading::Ended;
         if let Some(seq) = self.slots.polling() {
             self.slots.drop_after(seq);
             self.drive(now, seq, out, |gather, call| gather.handle_timeout(call));
         }
+        handlers::ShareSession::end(&mut self.kept.share, out);
     }
 
     fn poll_job(&mut self) -> Option<Job> {

@@ -123,7 +123,7 @@ impl Tab {
         }
         let work = open.accounts.work.as_ref();
         let mut wait = charge(context, now, (work, worked.as_secs_f64()));
-        if exchange.api.key == ApiKey::Fetch && !is_put_off {
+        if matches!(exchange.api.key, ApiKey::Fetch | ApiKey::ShareFetch) && !is_put_off {
             let bytes = size(response.bytes().saturating_sub(PREFIX_BYTES));
             let debt = charge(context, now, (open.accounts.consumed.as_ref(), bytes));
             open.fetches_at = (!debt.is_zero()).then(|| now.after(debt));

@@ -78,8 +78,15 @@ pub enum ApiKey {
     PushTelemetry = 72,
     ListConfigResources = 74,
     DescribeTopicPartitions = 75,
+    ShareGroupHeartbeat = 76,
+    ShareGroupDescribe = 77,
+    ShareFetch = 78,
+    ShareAcknowledge = 79,
     StreamsGroupHeartbeat = 88,
     StreamsGroupDescribe = 89,
+    DescribeShareGroupOffsets = 90,
+    AlterShareGroupOffsets = 91,
+    DeleteShareGroupOffsets = 92,
 }
 
 impl ApiKey {
@@ -207,7 +214,7 @@ pub const TABLE: &[Api] = &[
         .note("retention time of versions 2-4 is ignored"),
     api(ApiKey::OffsetFetch, "OffsetFetch", (1, 10), Some(6), BULK),
     api(ApiKey::FindCoordinator, "FindCoordinator", (0, 6), Some(3), SMALL)
-        .note("of groups and transactions"),
+        .note("of groups and transactions; there is no share coordinator, because the leader of a partition keeps its queues"),
     api(ApiKey::JoinGroup, "JoinGroup", (0, 9), Some(6), BULK).note("classic protocol"),
     api(ApiKey::Heartbeat, "Heartbeat", (0, 4), Some(4), SMALL),
     api(ApiKey::LeaveGroup, "LeaveGroup", (0, 5), Some(4), SMALL),
@@ -217,7 +224,7 @@ pub const TABLE: &[Api] = &[
     api(ApiKey::SaslHandshake, "SaslHandshake", (0, 1), None, SMALL)
         .note("PLAIN (with TLS only), SCRAM-SHA-256, SCRAM-SHA-512"),
     api(ApiKey::ApiVersions, "ApiVersions", (0, 5), Some(3), SMALL)
-        .note("an unknown version is answered with version 0 and UNSUPPORTED_VERSION; a client that expects another cluster or broker is told REBOOTSTRAP_REQUIRED; the features are group.version 1, streams.version 1 and transaction.version 2"),
+        .note("an unknown version is answered with version 0 and UNSUPPORTED_VERSION; a client that expects another cluster or broker is told REBOOTSTRAP_REQUIRED; the features are group.version 1, share.version 2, streams.version 1 and transaction.version 2"),
     api(ApiKey::CreateTopics, "CreateTopics", (2, 7), Some(5), SMALL),
     api(ApiKey::DeleteTopics, "DeleteTopics", (1, 6), Some(4), SMALL),
     api(ApiKey::DeleteRecords, "DeleteRecords", (0, 2), Some(2), BULK),
@@ -287,10 +294,20 @@ pub const TABLE: &[Api] = &[
         .note("pushes are checked and counted; their contents are not kept"),
     api(ApiKey::ListConfigResources, "ListConfigResources", (0, 1), Some(0), SMALL),
     api(ApiKey::DescribeTopicPartitions, "DescribeTopicPartitions", (0, 0), Some(0), BULK),
+    api(ApiKey::ShareGroupHeartbeat, "ShareGroupHeartbeat", (1, 1), Some(0), SMALL)
+        .note("a member gets all partitions of a topic, or 64 at least; see [share groups](#share-groups)"),
+    api(ApiKey::ShareGroupDescribe, "ShareGroupDescribe", (1, 1), Some(0), SMALL),
+    api(ApiKey::ShareFetch, "ShareFetch", (1, 2), Some(0), BULK)
+        .note("a connection has one share session of up to 10,000 partitions"),
+    api(ApiKey::ShareAcknowledge, "ShareAcknowledge", (1, 2), Some(0), BULK),
     api(ApiKey::StreamsGroupHeartbeat, "StreamsGroupHeartbeat", (0, 1), Some(0), SMALL)
         .note("as in Kafka: no regular expressions, no change of the topology, no warm-up tasks; see [streams.md](streams.md)"),
     api(ApiKey::StreamsGroupDescribe, "StreamsGroupDescribe", (0, 0), Some(0), SMALL)
         .note("version 1, with the description of a topology (KIP-1331), is not served"),
+    api(ApiKey::DescribeShareGroupOffsets, "DescribeShareGroupOffsets", (0, 1), Some(0), BULK),
+    api(ApiKey::AlterShareGroupOffsets, "AlterShareGroupOffsets", (0, 0), Some(0), BULK)
+        .note("an offset outside the partition becomes its start or its end"),
+    api(ApiKey::DeleteShareGroupOffsets, "DeleteShareGroupOffsets", (0, 0), Some(0), SMALL),
 ];
 
 /// The line of the API with this number, if it is served.
@@ -352,7 +369,6 @@ const PAGE_TAIL: &str = "
 ## Not available
 
 - Two-phase commit of transactions (KIP-939).
-- Share groups (KIP-932).
 - SASL mechanism GSSAPI.
 - Message formats v0 and v1 (removed in Kafka 4.0 as well).
 
@@ -367,6 +383,20 @@ const PAGE_TAIL: &str = "
   (topics of Metadata, groups, committed offsets, resources) is answered once.
 - Where the broker must look into compressed batches (compacted topics, or all with deep validation), those of
   one request may decompress to 128 MiB plus 64 times their size; a batch beyond its share is INVALID_RECORD.
+
+## Share groups
+
+Share groups (KIP-932, KIP-1206, KIP-1222, KIP-1226) are RapidMQ's queues. They differ from those of Kafka 4.4 in these points.
+
+- `share.partition.max.record.locks` counts the locked records, not the distance between the first and the last. One record that a member keeps holds up no other.
+- The leader of a partition keeps the state. There is no topic `__share_group_state`, and the APIs 83 to 87 between Kafka's brokers do not exist.
+- Every member gets all partitions of a topic with up to 64, and 64 or more of a larger one. `share.assignment.interval.ms` has no effect.
+- A queue begins when a member first fetches from its partition, not when the partition is assigned. `share.auto.offset.reset=latest` means the end at that moment.
+  As in Kafka 4.4, a partition that is added to a topic of the group is read from its start.
+- A group has 1,000 members. Its id and theirs have 1,024 bytes at most. A heartbeat with an older epoch is answered with the assignment, not fenced.
+- A share session ends with its connection, or when that opens another one. The records that it holds are then available at once.
+- A fetch is answered with the first records that it gets. `fetch.min.bytes` above 1 and `BatchSize` have no effect.
+- An empty classic group without offsets may become a share group.
 
 ## Quotas
 

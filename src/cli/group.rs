@@ -19,6 +19,7 @@ use kafka_wire::list_groups_request::ListGroupsRequest;
 use kafka_wire::metadata_response::MetadataResponseTopic;
 use kafka_wire::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use kafka_wire::offset_fetch_response::OffsetFetchResponse;
+use kafka_wire::share_group_describe_request::ShareGroupDescribeRequest;
 use kafka_wire::streams_group_describe_request::StreamsGroupDescribeRequest;
 use kafka_wire::streams_group_describe_response::{Assignment, Subtopology};
 use kafka_wire_core::{ApiVersion, DecodeLimits, StrBytes};
@@ -234,12 +235,7 @@ fn described_streams(coordinator: &mut Connection, name: &str) -> Result<Describ
         Err(_) => None,
     };
     let Some(group) = group.filter(|group| group.error_code != NOT_FOUND) else {
-        return Ok(Described {
-            state: DEAD.to_owned(),
-            kind: "classic",
-            protocol: String::new(),
-            members: Vec::new(),
-        });
+        return described_share(coordinator, name);
     };
     wire_error::check(group.error_code, &format!("describing group `{name}`"))?;
     let parts = group.topology.and_then(|topology| topology.subtopologies);
@@ -255,6 +251,38 @@ fn described_streams(coordinator: &mut Connection, name: &str) -> Result<Describ
         state: group.group_state.as_str().to_owned(),
         kind: "streams",
         protocol: "sticky".to_owned(),
+        members: members.collect(),
+    })
+}
+
+/// A share group, or a group that is not there.
+fn described_share(coordinator: &mut Connection, name: &str) -> Result<Described, Failure> {
+    let mut request = ShareGroupDescribeRequest::default();
+    request.group_ids = vec![StrBytes::from(name)];
+    let group = match coordinator.version_of::<ShareGroupDescribeRequest>() {
+        Ok(_) => coordinator.call(&request)?.groups.pop(),
+        Err(_) => None,
+    };
+    let Some(group) = group.filter(|group| group.error_code != NOT_FOUND) else {
+        return Ok(Described {
+            state: DEAD.to_owned(),
+            kind: "classic",
+            protocol: String::new(),
+            members: Vec::new(),
+        });
+    };
+    wire_error::check(group.error_code, &format!("describing group `{name}`"))?;
+    let members = group.members.iter().map(|member| {
+        let topics = member.assignment.topic_partitions.iter();
+        let reads = topics.map(|topic| (topic.topic_name.as_str(), &topic.partitions[..]));
+        let names = [&member.member_id, &member.client_id, &member.client_host];
+        let names = names.into_iter().map(|name| json!(name.as_str()));
+        names.chain([json!(reading(reads))]).collect()
+    });
+    Ok(Described {
+        state: group.group_state.as_str().to_owned(),
+        kind: "share",
+        protocol: group.assignor_name.as_str().to_owned(),
         members: members.collect(),
     })
 }

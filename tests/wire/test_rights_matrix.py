@@ -20,6 +20,7 @@ OPERATIONS = {"ALL": 2, "READ": 3, "WRITE": 4, "CREATE": 5, "DELETE": 6, "ALTER"
 INCLUDED_IN = {"DESCRIBE": ["READ", "WRITE", "DELETE", "ALTER"], "DESCRIBE_CONFIGS": ["ALTER_CONFIGS"]}
 EVERYTHING = tuple(("ALL", kind) for kind in KINDS)
 UNKNOWN_TOPIC_ID = 100
+ACCEPTED = {"acknowledgement_batches": [{"acknowledge_types": [1]}]}
 
 
 def documented():
@@ -78,7 +79,13 @@ def request(api, topic):
         "ConsumerGroupHeartbeat": member | joining(topic),
         "StreamsGroupHeartbeat": member | {"rebalance_timeout_ms": 60_000, "topology": topology, "process_id": "p",
                                            "active_tasks": [], "standby_tasks": [], "warmup_tasks": []},
-        "DescribeGroups": {"groups": [name]}, "ConsumerGroupDescribe StreamsGroupDescribe": {"group_ids": [name]},
+        "DescribeGroups": {"groups": [name]}, "ConsumerGroupDescribe StreamsGroupDescribe ShareGroupDescribe": {"group_ids": [name]},
+        "ShareGroupHeartbeat": member | {"subscribed_topic_names": [name]},
+        "ShareFetch": member | {"max_records": 1, "max_bytes": 1, "topics": [{"topic_id": topic.id, "partitions": [{}]}]},
+        "ShareAcknowledge": member | {"share_session_epoch": 1, "topics": [{"topic_id": topic.id, "partitions": [ACCEPTED]}]},
+        "DescribeShareGroupOffsets": {"groups": [{"group_id": name, "topics": [{"topic_name": name, "partitions": [0]}]}]},
+        "AlterShareGroupOffsets": {"group_id": name, "topics": [{"topic_name": name, "partitions": [{}]}]},
+        "DeleteShareGroupOffsets": {"group_id": name, "topics": [{"topic_name": name}]},
         "OffsetCommit": {"group_id": name, "topics": offsets}, "OffsetDelete": {"group_id": name, "topics": partitions},
         "OffsetFetch": {"group_id": name, "topics": [indexes], "groups": [{"group_id": name, "topics": [indexes | {"topic_id": topic.id}]}]},
         "DeleteGroups": {"groups_names": [name]}, "InitProducerId": {"transactional_id": name, "transaction_timeout_ms": 60_000},
@@ -246,6 +253,23 @@ def test_a_group_does_not_show_topics_that_the_user_may_not_describe(p, protocol
     group = (("DESCRIBE", "group"),)
     both = users(p, [(group, (), "literal"), (group + (("DESCRIBE", "topic"),), (), "literal")])
     assert [codes(connection.ask(f"{protocol}GroupDescribe", 0, group_ids=[p.there.name])) for _, connection in both] == [{29}, {0}]
+
+
+def test_a_share_group_needs_rights_on_its_topics(p):
+    topic = p.there = p.topic("shared")
+    group = (("ALL", "group"),)
+    (_, blind), (_, seeing), (_, reading) = users(p, [(group + more, (), "literal") for more in ((), (("DESCRIBE", "topic"),), (("READ", "topic"),))])
+
+    def asks(connection, api, **more):
+        return codes(connection.ask(api, **request(api, topic) | more)) - {0}
+
+    everything = {"groups": [{"group_id": topic.name, "topics": None}]}
+    assert [asks(one, "AlterShareGroupOffsets") for one in (seeing, reading)] == [{29}, set()]
+    assert [len(every(one.ask("DescribeShareGroupOffsets", **everything), "start_offset")) for one in (blind, seeing)] == [0, 1]
+    assert asks(seeing, "ShareFetch", topics=[]) == set() and asks(seeing, "ShareAcknowledge") == {29}
+    assert [asks(one, "DeleteShareGroupOffsets") for one in (seeing, reading)] == [{29}, set()]
+    assert asks(seeing, "ShareGroupHeartbeat") == set()
+    assert [asks(one, "ShareGroupDescribe") for one in (blind, seeing)] == [{29}, set()]
 
 
 def test_not_even_an_admin_commits_the_transaction_of_another_producer(p):

@@ -122,9 +122,10 @@ fn offset_commit(topic: TopicName) -> OffsetCommitRequest {
 
 /// The body at this version, with the header's tagged fields before it where there are any.
 fn body(api: &Api, version: i16) -> Option<Vec<u8>> {
-    let Ok(key) = ApiKey::try_from(api.key.to_wire()) else {
-        return by_hand(api);
-    };
+    if let Some(body) = by_hand(api, version) {
+        return Some(body);
+    }
+    let key = ApiKey::try_from(api.key.to_wire()).ok()?;
     let encode = |request: &RequestKind| {
         let mut out = BytesMut::new();
         if api.is_flexible(version) {
@@ -140,8 +141,8 @@ fn body(api: &Api, version: i16) -> Option<Vec<u8>> {
         .or_else(|| plain(key).and_then(|r| encode(&r)))
 }
 
-/// The library has no streams groups.
-fn by_hand(api: &Api) -> Option<Vec<u8>> {
+/// The library has no streams groups, and lacks the newest versions for share groups.
+fn by_hand(api: &Api, version: i16) -> Option<Vec<u8>> {
     let joins: [&[u8]; 4] = [
         // Ids, epochs, rebalance timeout.
         b"\0\x06group\x02m\0\0\0\0\0\0\0\0\0\0\0\0\xea\x60",
@@ -155,8 +156,65 @@ fn by_hand(api: &Api) -> Option<Vec<u8>> {
     match api.name {
         "StreamsGroupHeartbeat" => Some(joins.concat()),
         "StreamsGroupDescribe" => Some(b"\0\x02\x06group\x01\0".to_vec()),
+        "ShareGroupHeartbeat" => Some(b"\0\x06group\x02m\0\0\0\0\0\x02\x06topic\0".to_vec()),
+        "ShareGroupDescribe" => Some(b"\0\x02\x06group\x01\0".to_vec()),
+        "ShareFetch" => Some(share_fetch(0, version)),
+        "ShareAcknowledge" => {
+            let renews: &[u8] = if version > 1 { b"\0" } else { b"" };
+            Some(
+                [
+                    b"\0\x06group\x02m\0\0\0\x01",
+                    renews,
+                    &share_topics(1),
+                    b"\0",
+                ]
+                .concat(),
+            )
+        }
+        "DescribeShareGroupOffsets" => {
+            Some(b"\0\x03\x06group\0\0\x02g\x02\x06topic\x02\0\0\0\0\0\0\0".to_vec())
+        }
+        "AlterShareGroupOffsets" => {
+            Some(b"\0\x06group\x02\x06topic\x02\0\0\0\0\0\0\0\0\0\0\0\x07\0\0\0".to_vec())
+        }
+        "DeleteShareGroupOffsets" => Some(b"\0\x06group\x02\x06topic\0\0".to_vec()),
         _ => None,
     }
+}
+
+fn share_fetch(epoch: i32, version: i16) -> Vec<u8> {
+    let numbers = [epoch, 500, 1, 1_000, 5, 5].map(i32::to_be_bytes).concat();
+    let modes: &[u8] = if version > 1 { b"\x01\0" } else { b"" };
+    [
+        b"\0\x06group\x02m",
+        &numbers[..],
+        modes,
+        &share_topics(epoch),
+        b"\x01\0",
+    ]
+    .concat()
+}
+
+/// Two partitions. After the first request of a session, the second has verdicts on three offsets.
+fn share_topics(epoch: i32) -> Vec<u8> {
+    let verdicts = match epoch {
+        0 => vec![1],
+        _ => [&[2][..], &[0; 15], b"\x02\x04\x01\x02\x03\0"].concat(),
+    };
+    [
+        &[2][..],
+        &[1; 16],
+        b"\x03\0\0\0\0\x01\0\0\0\0\x01",
+        &verdicts,
+        b"\0\0",
+    ]
+    .concat()
+}
+
+/// A session from its first request to its last.
+fn share_session() -> Vec<u8> {
+    let frame = |epoch| rapidmq_fuzz::kafka_request::frame(78, 2, 0, &share_fetch(epoch, 2));
+    [vec![3], frame(0), frame(1), frame(2), frame(-1)].concat()
 }
 
 /// A request with nothing but defaults.
@@ -410,6 +468,7 @@ pub(crate) fn streams() -> Vec<Seed> {
     };
     vec![
         ("all-newest".to_owned(), stream(|api| api.max)),
+        ("share-session".to_owned(), share_session()),
         ("all-oldest".to_owned(), stream(|api| api.min)),
         (
             "tls-hello".to_owned(),

@@ -1,7 +1,7 @@
 //! Where texts, flags and tagged fields are in the requests of the generated codec.
 //!
 //! Owns: one layout per API, over all its served versions.
-//! Never: used for Produce and Fetch, which are read by hand.
+//! Never: used for the requests that are read by hand.
 //! Invariants: a layout ends where the generated codec does; none of these requests has a tagged field that this broker
 //! knows. A test holds both.
 //! Source: the message definitions of Apache Kafka 4.4.
@@ -61,10 +61,10 @@ const INT32: Kind = Fixed(4);
 const INT64: Kind = Fixed(8);
 const UUID: Kind = Fixed(16);
 
-/// The fields of a request, in order. Empty for the two that are read by hand.
+/// The fields of a request, in order. Empty for those that are read by hand.
 pub(super) const fn of(key: ApiKey) -> &'static [Field] {
     match key {
-        ApiKey::Produce | ApiKey::Fetch => &[],
+        ApiKey::Produce | ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::ShareAcknowledge => &[],
         ApiKey::ListOffsets => LIST_OFFSETS,
         ApiKey::Metadata => METADATA,
         ApiKey::OffsetCommit => OFFSET_COMMIT,
@@ -112,6 +112,11 @@ pub(super) const fn of(key: ApiKey) -> &'static [Field] {
         ApiKey::PushTelemetry => PUSH_TELEMETRY,
         ApiKey::ConsumerGroupHeartbeat => CONSUMER_GROUP_HEARTBEAT,
         ApiKey::ConsumerGroupDescribe | ApiKey::StreamsGroupDescribe => CONSUMER_GROUP_DESCRIBE,
+        ApiKey::ShareGroupDescribe => CONSUMER_GROUP_DESCRIBE,
+        ApiKey::ShareGroupHeartbeat => SHARE_GROUP_HEARTBEAT,
+        ApiKey::DescribeShareGroupOffsets => DESCRIBE_SHARE_GROUP_OFFSETS,
+        ApiKey::AlterShareGroupOffsets => ALTER_SHARE_GROUP_OFFSETS,
+        ApiKey::DeleteShareGroupOffsets => DELETE_SHARE_GROUP_OFFSETS,
         ApiKey::StreamsGroupHeartbeat => STREAMS_GROUP_HEARTBEAT,
         ApiKey::ListConfigResources => LIST_CONFIG_RESOURCES,
         ApiKey::DescribeTopicPartitions => DESCRIBE_TOPIC_PARTITIONS,
@@ -222,6 +227,32 @@ const CONSUMER_GROUP_HEARTBEAT: &[Field] = &[
 const CONSUMER_GROUP_DESCRIBE: &[Field] = &[
     always(List(&Text)), // group_ids
     always(Flag),        // include_authorized_operations
+];
+
+const SHARE_GROUP_HEARTBEAT: &[Field] = &[
+    always(Text),        // group_id
+    always(Text),        // member_id
+    always(INT32),       // member_epoch
+    always(Text),        // rack_id
+    always(List(&Text)), // subscribed_topic_names
+];
+
+const DESCRIBE_SHARE_GROUP_OFFSETS: &[Field] = &[always(Structs(&[
+    always(Text),                                           // group_id
+    always(Structs(&[always(Text), always(List(&INT32))])), // topics
+]))];
+
+const ALTER_SHARE_GROUP_OFFSETS: &[Field] = &[
+    always(Text), // group_id
+    always(Structs(&[
+        always(Text),                                     // topic_name
+        always(Structs(&[always(INT32), always(INT64)])), // partitions
+    ])), // topics
+];
+
+const DELETE_SHARE_GROUP_OFFSETS: &[Field] = &[
+    always(Text),                     // group_id
+    always(Structs(&[always(Text)])), // topics
 ];
 
 const KEYS_AND_VALUES: Field = always(Structs(&[always(Text), always(Text)]));

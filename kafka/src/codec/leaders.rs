@@ -27,19 +27,25 @@ pub(super) fn end_with_endpoints<'a>(
     writer: &mut Writer<'_>,
     leaders: impl Iterator<Item = &'a Leader>,
 ) {
+    end_with(writer, 0, |field| write_endpoints(field, leaders));
+}
+
+/// Writes the list of the addresses of these leaders.
+pub(super) fn write_endpoints<'a>(
+    writer: &mut Writer<'_>,
+    leaders: impl Iterator<Item = &'a Leader>,
+) {
     let endpoints: BTreeMap<_, _> = leaders
         .map(|one| (one.endpoint.id, &one.endpoint))
         .collect();
-    end_with(writer, 0, |field| {
-        field.length(endpoints.len());
-        for endpoint in endpoints.values() {
-            field.i32(endpoint.id.get().cast_signed());
-            field.string(&endpoint.host);
-            field.i32(endpoint.port.into());
-            field.nullable_string(endpoint.rack.as_deref());
-            field.end_struct();
-        }
-    });
+    writer.length(endpoints.len());
+    for endpoint in endpoints.values() {
+        writer.i32(endpoint.id.get().cast_signed());
+        writer.string(&endpoint.host);
+        writer.i32(endpoint.port.into());
+        writer.nullable_string(endpoint.rack.as_deref());
+        writer.end_struct();
+    }
 }
 
 fn end_with(writer: &mut Writer<'_>, tag: u32, write: impl FnOnce(&mut Writer<'_>)) {

@@ -69,7 +69,11 @@ pub(super) fn unpack_reply(reply: Reply) -> Option<Outcome> {
 
 fn entry(outcome: Outcome, version: i16) -> DescribedGroup {
     let view = outcome.and_then(|view| {
-        let readers = view.readers.ok_or(GroupError::NotFound)?;
+        let is_share = view.is_share();
+        let readers = view
+            .readers
+            .filter(|_| !is_share)
+            .ok_or(GroupError::NotFound)?;
         Ok((view.state, *readers))
     });
     match view {

@@ -25,7 +25,7 @@ const FIRST_WITH_OWN_ID: i16 = 1;
 /// Epoch of a member that joins.
 pub(super) const JOINS: i32 = 0;
 /// Epoch of a member that leaves.
-const LEAVES: i32 = -1;
+pub(super) const LEAVES: i32 = -1;
 /// Epoch of a static member that leaves temporarily.
 pub(super) const PAUSES: i32 = -2;
 

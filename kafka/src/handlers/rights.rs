@@ -1,6 +1,6 @@
 //! The verdicts of the guard that no reply carries.
 //!
-//! Owns: the bit fields of authorized operations; the refusal of requests that need a right on the cluster and no command.
+//! Owns: the bit fields of authorized operations; the refusal of requests that need a right before any command.
 //! Never: decides (V2).
 //! Invariants: without a guard the client has every right.
 //! Source: KIP-430; docs/rights.md#what-each-api-needs.
@@ -32,9 +32,18 @@ impl Call<'_> {
 
     /// The refusal of a client that lacks a right on the cluster.
     pub(super) fn denial(&self, operation: Operation) -> Option<Refusal> {
+        self.denial_on(operation, Resource::Cluster)
+    }
+
+    /// The refusal of a client that lacks a right. It is audited.
+    pub(super) fn denial_on(
+        &self,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> Option<Refusal> {
         let guard = self.context.authorizer.as_ref()?;
         let denied = guard
-            .require(self.now, self.context.connection, operation)
+            .require(self.now, self.context.connection, operation, resource)
             .err()?;
         Some(Refusal::new(error_map::denied(denied), denied.to_string()))
     }

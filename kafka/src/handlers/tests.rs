@@ -14,6 +14,7 @@ mod hostile;
 mod offsets;
 mod quorum;
 mod quotas;
+mod share_groups;
 mod streams_groups;
 mod telemetry;
 mod topics;

@@ -89,6 +89,13 @@ impl Fixed {
         })
     }
 
+    /// Every client owes this long.
+    pub(crate) fn in_debt(debt: Duration) -> Rc<Self> {
+        let till = Self::new();
+        till.debt.set(debt);
+        till
+    }
+
     /// User and client id of every charged client, in order.
     pub(crate) fn payers(&self) -> Vec<String> {
         self.asked.borrow().clone()

@@ -106,7 +106,7 @@ type Lenient = fn(Bytes, &Api, i16) -> Result<String, DecodeError>;
 macro_rules! readers {
     ($key:expr, $($name:ident => $request:ident),* $(,)?) => {
         match $key {
-            ApiKey::Produce | ApiKey::Fetch => None,
+            ApiKey::Produce | ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::ShareAcknowledge => None,
             $(ApiKey::$name => Some((strictly::<kafka_wire::$request> as Strict, leniently::<kafka_wire::$request> as Lenient)),)*
         }
     };
@@ -166,6 +166,11 @@ fn readers(key: ApiKey) -> Option<(Strict, Lenient)> {
         ConsumerGroupDescribe => ConsumerGroupDescribeRequest,
         StreamsGroupHeartbeat => StreamsGroupHeartbeatRequest,
         StreamsGroupDescribe => StreamsGroupDescribeRequest,
+        ShareGroupHeartbeat => ShareGroupHeartbeatRequest,
+        ShareGroupDescribe => ShareGroupDescribeRequest,
+        DescribeShareGroupOffsets => DescribeShareGroupOffsetsRequest,
+        AlterShareGroupOffsets => AlterShareGroupOffsetsRequest,
+        DeleteShareGroupOffsets => DeleteShareGroupOffsetsRequest,
         ListConfigResources => ListConfigResourcesRequest,
         DescribeTopicPartitions => DescribeTopicPartitionsRequest,
         SaslHandshake => SaslHandshakeRequest,

@@ -114,6 +114,7 @@ fn api_versions_announces_the_table_at_every_version() {
             0..=2 => &[],
             _ => &[
                 ("group.version", 1),
+                ("share.version", 2),
                 ("streams.version", 1),
                 ("transaction.version", 2),
                 ("rapidmq.version", 1),
