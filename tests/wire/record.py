@@ -12,7 +12,8 @@ from apache import Apache  # noqa: E402
 from probe import GUARDED, SECTIONS, deviations, golden, transcribe  # noqa: E402
 
 # Kafka would otherwise compute assignments later and in the background, and the responses would depend on timing.
-SETTINGS = {"group.consumer.assignment.interval.ms": 0, "group.consumer.assignor.offload.enable": "false"}
+SETTINGS = {f"group.{kind}.{key}": value for kind in ("consumer", "share")
+            for key, value in (("assignment.interval.ms", 0), ("assignor.offload.enable", "false"))}
 
 
 def record(section, address):
