@@ -60,7 +60,7 @@ type Heaps = BTreeMap<HeapName, Heap>;
 /// `GET /v1/dead-letters`.
 ///
 /// # Errors
-/// A dead-letter topic cannot be read.
+/// The cores do not answer.
 pub(crate) async fn list(ask: Ask) -> Result<Answer, Problem> {
     let all = ask
         .desk
@@ -75,8 +75,12 @@ pub(crate) async fn list(ask: Ask) -> Result<Answer, Problem> {
     let (mut heaps, scan) = (Heaps::new(), Scan::read(&ask, Use::Count)?);
     add_waiting(&ask, &mut heaps).await?;
     for topic in &readable {
-        let scanned = scan.run(&ask, topic, DEAD_LETTERS_COUNTED_MAX).await?;
-        for letter in scanned.letters {
+        let (letters, is_partial) = match scan.run(&ask, topic, DEAD_LETTERS_COUNTED_MAX).await {
+            Ok(scanned) => (scanned.letters, scanned.next.is_some()),
+            // One topic without a leader must not hide the others.
+            Err(_) => (Vec::new(), true),
+        };
+        for letter in letters {
             let queue = letter.origin.map(|origin| (origin.topic, origin.group));
             let heap = heaps.entry((topic.name.clone(), queue)).or_default();
             heap.open += 1;
@@ -87,7 +91,7 @@ pub(crate) async fn list(ask: Ask) -> Result<Answer, Problem> {
             heaps.insert((topic.name.clone(), None), Heap::default());
         }
         let own = heaps.iter_mut().filter(|((own, _), _)| *own == topic.name);
-        own.for_each(|(_, heap)| heap.is_partial = scanned.next.is_some());
+        own.for_each(|(_, heap)| heap.is_partial = is_partial);
     }
     let show = |((topic, queue), heap): (&HeapName, &Heap)| {
         json!({

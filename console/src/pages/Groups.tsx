@@ -30,7 +30,9 @@ export function GroupsTable({ topic }: { topic?: string }) {
             </div>
           ) : (
             <Table name={t('Groups')} rows={groups.data?.items} keyOf={(group) => group.name} sort={sort} onSort={(next) => set({ sort: next, page: undefined })} isOld={groups.isPlaceholderData} columns={[
-              { title: t('Name'), sort: 'name', show: (group) => <Link to="/groups/$group" params={{ group: group.name }} translate="no">{group.name}</Link> },
+              { title: t('Name'), sort: 'name', show: (group) => (group.protocol_type === 'share'
+                ? <Link to="/queues" search={{ q: `*/${group.name}` } as never} translate="no">{group.name}</Link>
+                : <Link to="/groups/$group" params={{ group: group.name }} translate="no">{group.name}</Link>) },
               { title: t('State'), show: (group) => <State of={group.state} /> },
               { title: t('Members'), number: true, sort: 'members', show: (group) => count(group.members) },
               { title: t('Topic'), show: (group) => <span translate="no">{group.topic ?? '—'}{group.topics > 1 && <span className="muted"> +{group.topics - 1}</span>}</span> },

@@ -122,6 +122,8 @@ impl Scan {
             bytes: 0,
         };
         let (mut next, mut until, mut is_over) = (Cursor::new(), Cursor::new(), true);
+        // Every request makes one step, so that a client that repeats it comes to an end.
+        let mut is_late = false;
         for partition in topic.partitions.iter().map(|one| one.partition) {
             let end = places::resolve(&cores, (&TopicKey::Id(topic.id), partition), Position::End)
                 .await?;
@@ -137,8 +139,9 @@ impl Scan {
                 closed: closed(ask, topic, partition).await?,
                 found,
             };
-            while part.seek(&self.choice) && part.found.has_room() && clock::now() < self.deadline {
+            while part.seek(&self.choice) && part.found.has_room() && !is_late {
                 part = Box::pin(self.step(ask, topic, part)).await?;
+                is_late = clock::now() >= self.deadline;
             }
             is_over &= part.next >= part.end;
             next.insert(partition, part.next);
