@@ -370,6 +370,10 @@ problems! {
     QUEUE_HAS_MEMBERS = "RMQ-8006" 409 "the queue has members",
         "they may be working on records that the change would deliver again or skip",
         "stop the workers of the group first; one that was killed counts until its session ends";
+    /// A command about dead letters names an ordinary topic.
+    NO_DEAD_LETTERS = "RMQ-8007" 404 "this is not a dead-letter topic",
+        "its config errors.deadletterqueue.group.enable is not true",
+        "`rapidmq dlq list` names the dead-letter topics and their queues";
     /// The condition of an append does not hold.
     CONDITION_FAILED = "RMQ-8201" 412 "the partition does not end at the expected offset",
         "somebody else has written to it; nothing of this request was stored",

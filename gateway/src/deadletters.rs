@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use api::Problem;
 use api::access::{Operation, Resource};
 use api::metadata::{ConfigResource, TopicView};
+use api::problem::NO_DEAD_LETTERS;
 use api::queue::QueueCommand;
 use model::limits::http::{DEAD_LETTERS_COUNTED_MAX, RECORDS_MAX};
 use serde_json::{Value, json};
@@ -23,7 +24,7 @@ use crate::ask::Ask;
 use crate::changes::Undo;
 use crate::configs;
 use crate::list::number;
-use crate::queues::changing::DEAD_LETTER_TOPIC;
+use crate::queues::changing::{DEAD_LETTER_TOPIC, takes_dead_letters};
 use crate::queues::{self, MEMORY};
 use crate::topics::{self, is_dry_run, step};
 use letter::Letter;
@@ -144,7 +145,7 @@ async fn add_waiting(ask: &Ask, heaps: &mut Heaps) -> Result<(), Problem> {
 /// # Errors
 /// A parameter is wrong, or the topic cannot be read.
 pub(crate) async fn read(ask: Ask) -> Result<Answer, Problem> {
-    let topic = topics::find(&ask.visitor, ask.name(0))?;
+    let topic = find(&ask)?;
     let max = number(&ask.query, "max")?
         .unwrap_or(LETTERS)
         .clamp(1, RECORDS_MAX);
@@ -166,7 +167,7 @@ pub(crate) async fn read(ask: Ask) -> Result<Answer, Problem> {
 /// # Errors
 /// A parameter is wrong, a right is missing, or the topic cannot be read.
 pub(crate) async fn purge(ask: Ask) -> Result<Answer, Problem> {
-    let topic = topics::find(&ask.visitor, ask.name(0))?;
+    let topic = find(&ask)?;
     ask.visitor
         .require(Operation::Read, Resource::Group(MEMORY))?;
     let is_dry_run = is_dry_run(&ask.query)?;
@@ -182,6 +183,16 @@ pub(crate) async fn purge(ask: Ask) -> Result<Answer, Problem> {
         close(&ask, &topic, scanned.letters.iter()).await?;
     }
     Ok(tally.answer(&["purged"], &scanned))
+}
+
+/// The dead-letter topic in the path. In any other topic a purge would leave a queue behind, which can hold back retention.
+fn find(ask: &Ask) -> Result<TopicView, Problem> {
+    let topic = topics::find(&ask.visitor, ask.name(0))?;
+    if !takes_dead_letters(&ask.desk, &topic.name) {
+        let detail = format!("`{}` does not take dead letters", topic.name);
+        return Err(Problem::new(NO_DEAD_LETTERS, detail));
+    }
+    Ok(topic)
 }
 
 /// Lists a change. The guard audits its commands.

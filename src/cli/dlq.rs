@@ -251,7 +251,7 @@ fn show_whole(letter: &Value) -> Result<(), Failure> {
     lines.push(("key", text(&letter["key"])));
     for header in items(&letter["headers"]) {
         let name = plain(&header["name"]);
-        if !name.starts_with("__dlq.errors.") && !name.starts_with("rmq-dlq-") {
+        if !name.starts_with("__dlq.errors.") && !name.starts_with("rmq-dlq-") && name != "rmq-id" {
             lines.push(("header", format!("{name}: {}", text(&header["value"]))));
         }
     }

@@ -52,6 +52,7 @@ pub(crate) struct Queue {
     /// Topic.
     topic: String,
     /// The share group of the workers.
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     group: String,
     #[command(flatten)]
     asked: Asked,

@@ -9,10 +9,10 @@ from test_http_api import Http
 from test_queue_doors import Queue, receipts, values, with_letters
 
 PAGES = {
-    "queues": "/queues",
-    "queue": "/queues/orders/billing",
-    "dead-letters": "/dead-letters",
-    "dead-letter": "/dead-letters/dlq.orders?letter=0@1",
+    "queues": ("/queues", "dlq.images"),
+    "queue": ("/queues/orders/billing", "1 s, doubled up to 60 s"),
+    "dead-letters": ("/dead-letters", "not written yet: 1"),
+    "dead-letter": ("/dead-letters/dlq.orders?letter=0@1", ": card declined"),
 }
 
 
@@ -26,7 +26,7 @@ def broker(tmp_path_factory):
 def port(broker):
     """Queues in every state."""
     port = Http(broker.http)
-    order = lambda number: {"key": f"u-{number % 9}", "value": {"order": 7100 + number, "sym": "SAP.DE", "px": 241.35, "qty": 25 * (number % 7 + 1)},
+    order = lambda number: {"key": f"u-{number % 97}", "value": {"order": 7100 + number, "sym": "SAP.DE", "px": 241.35, "qty": 25 * (number % 7 + 1)},
                             "headers": [{"name": "region", "value": "eu"}]}
     billing = Queue(port, "orders", "billing").create(*map(order, range(1500)), partitions=3, dead_letters="dlq.orders", backoff="1s", attempts=3)
     billing.settle(accept=receipts(billing.take_exactly(300)))
@@ -47,10 +47,11 @@ def port(broker):
 
 @pytest.mark.parametrize("name", PAGES)
 def test_a_page_of_queues_is_accessible_and_can_be_translated(tab, port, name):
-    tab.goto(PAGES[name])
-    settle(tab)
+    path, text = PAGES[name]
+    tab.goto(path)
+    expect(tab.get_by_text(text)).to_be_visible(timeout=30_000)
     check_accessible(tab, name)
-    tab.goto(f"{PAGES[name]}{'&' if '?' in PAGES[name] else '?'}lang=xx")
+    tab.goto(f"{path}{'&' if '?' in path else '?'}lang=xx")
     settle(tab)
     assert tab.evaluate(PLAIN) == []
 

@@ -22,8 +22,12 @@ fuzzing.error-feedback.enabled = false
 stateful.enabled = false
 
 [[operations]]
-include-operation-id = ["getGroup", "forgetTopic"]
+include-operation-id = ["getGroup", "forgetTopic", "describeQueue", "alterQueue", "startQueue", "takeRecords", "settleRecords"]
 parameters = { "path.group" = "billing", "path.topic" = "orders" }
+
+[[operations]]
+include-operation-id = ["readDeadLetters", "replayDeadLetters", "purgeDeadLetters"]
+parameters = { "path.topic" = "dlq.orders" }
 
 [[operations]]
 include-operation-id = "deleteGroup"
@@ -39,6 +43,8 @@ def test_every_operation_does_what_the_document_says(tmp_path):
         assert port.ask("POST", "/v1/topics/orders/records", {"records": [{"value": 1}]}, JSON)[0] == 200
         for group in "billing", "obsolete":
             assert port.ask("POST", f"/v1/groups/{group}/offsets", {"to": "start", "topics": ["orders"]})[0] == 200
+        assert port.ask("PATCH", "/v1/queues/orders/billing", {"dead_letters": "dlq.orders"})[0] == 200
+        assert port.ask("POST", "/v1/queues/orders/billing/start", {"at": "start"})[0] == 200
         command = [pathlib.Path(sys.executable).with_name("schemathesis"), "--config-file", rules, "run"]
         command += [f"http://{broker.http}/openapi.json", "--checks", "all", "--max-examples", "15"]
         command += [] if explores else ["--seed", "1"]

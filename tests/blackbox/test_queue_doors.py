@@ -64,7 +64,10 @@ class Queue:
 
     def take_exactly(self, count):
         taken = []
-        wait_until(f"{count} records", lambda: taken.extend(self.take(f"max={min(count - len(taken), 1000)}&wait=1s")) or len(taken) == count, 60)
+        while len(taken) < count:
+            more = self.take(f"max={min(count - len(taken), 1000)}&wait=50s")
+            assert more, f"{len(taken)} of {count} records came"
+            taken += more
         return taken
 
     def settle(self, **verdicts):
@@ -205,7 +208,7 @@ def test_a_queue_starts_at_every_kind_of_position_and_is_deleted(port):
         records = queue.take_exactly(len(rest)) + queue.take()
         assert "".join(values(records)) == rest, at
     queue.settle(accept=receipts(records[::2]))
-    assert queue.start("3", "?dry_run=true")["plan"][0]["effect"] == "delivers 1 finished records again, skips 1 unfinished records, ends 3 locks"
+    assert queue.start("3", "?dry_run=true")["plan"][0]["effect"] == "brings back 1 records, skips 1 unfinished records, ends 3 locks"
     queue.do("DELETE", f"{queue.path}?dry_run=true", schema="Changed")
     assert queue.state()["locked"] == 3
     queue.do("DELETE", queue.path, schema="Changed")
@@ -218,7 +221,9 @@ def test_a_replay_gives_a_record_back_to_its_own_group_only(port):
     other = Queue(port, "replayed", "others")
     other.start("start")
     other.settle(accept=receipts(other.take_exactly(3)))
-    [letter] = queue.letters("filter=header.region:eu")
+    [letter] = queue.letters("filter=header.region+==+%22eu%22")
+    assert [len(queue.letters(f"filter=header.region{test}")) for test in ("=e", ":e", "!=eu")] == [0, 1, 2]
+    assert port.problem("POST", "/v1/dead-letters/replayed/purge") == "RMQ-8007"
     assert letter["origin"] == {"topic": "replayed", "group": queue.group, "partition": 0, "offset": 0}
     assert (letter["reason"], letter["message"], letter["deliveries"]) == ("rejected", "no luck", 1)
     assert queue.replay("dry_run=true") == (3, 0, 0) and queue.take() == []

@@ -115,7 +115,7 @@ export function DeadLetterTopic() {
 function Details({ letter, onClose, onAct }: { letter: Letter; onClose: () => void; onAct: ((verb: Verb) => void) | undefined }) {
   const { t } = useTranslation()
   const { origin, value } = letter
-  const headers = letter.headers.filter(({ name }) => !/^(__dlq\.errors\.|rmq-dlq-)/.test(name))
+  const headers = letter.headers.filter(({ name }) => !/^(__dlq\.errors\.|rmq-dlq-|rmq-id$)/.test(name))
   return (
     <aside className="panel" aria-label={t('Record')}>
       <header>
@@ -196,7 +196,7 @@ function Close({ topic, verb, chosen, onClose }: { topic: string; verb: Verb; ch
           <Table name={t('What changes')} rows={[...plan.steps.values()]} keyOf={(step) => step.what + step.effect} columns={[
             { title: t('Queue'), show: (step) => <span translate="no">{step.what}</span> },
             { title: t('Dead letters'), number: true, show: (step) => count(step.letters) },
-            { title: t('Effect'), className: 'words', show: (step) => <span translate="no">{step.effect}</span> },
+            { title: t('Effect'), className: 'words apart', show: (step) => <span translate="no">{step.effect}</span> },
           ]} />
         </div>
       )}

@@ -27,7 +27,7 @@ export function Queue() {
   if (asked.error) return <section className="panel"><Answered error={asked.error} retry={asked.refetch}>{null}</Answered></section>
   const queue = asked.isPlaceholderData ? undefined : asked.data
   const figure = (value: number | undefined): [string, string] | null => (value === undefined ? null : [count(value), ''])
-  const facts = queue && [queue.members && t('{{count}} members', { count: queue.members.length }), queue.partitions_unknown > 0 && t('{{count}} partitions not known', { count: queue.partitions_unknown })]
+  const facts = queue && [t('{{count}} partitions', { count: queue.partitions.length }), queue.members?.length && t('{{count}} members', { count: queue.members.length }), queue.partitions_unknown > 0 && t('{{count}} partitions not known', { count: queue.partitions_unknown })]
   const close = () => act(null)
   return (
     <div className="stack">

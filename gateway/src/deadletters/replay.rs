@@ -13,7 +13,7 @@ use api::access::{Operation, Resource};
 use api::error::ReadError;
 use api::metadata::TopicView;
 use api::partition::{Acks, Fetched};
-use api::problem::{CONTRADICTION, NO_ANSWER};
+use api::problem::{BAD_BODY, CONTRADICTION, NO_ANSWER};
 use api::queue::{QueueCommand, QueueReply, Requeued};
 use crypto::signature::sha256;
 use model::batch::{Batches, Records};
@@ -27,7 +27,7 @@ use tokio::task::spawn_blocking;
 
 use super::letter::{Letter, Origin};
 use super::scan::{Scan, Use};
-use super::{Tally, close, note};
+use super::{Tally, close, find, note};
 use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::clock;
@@ -92,13 +92,14 @@ struct Planner<'a> {
 /// # Errors
 /// The request is wrong, a right on the dead letters or on `to` is missing, or a leader does not answer.
 pub(crate) async fn replay(ask: Ask) -> Result<Answer, Problem> {
-    let topic = topics::find(&ask.visitor, ask.name(0))?;
+    let topic = find(&ask)?;
     ask.visitor
         .require(Operation::Read, Resource::Group(MEMORY))?;
-    let wish: Wish = if ask.body.is_empty() {
-        Wish::default()
-    } else {
-        ask.body_as()?
+    let wish: Wish = match ask.body.trim_ascii().first() {
+        None => Wish::default(),
+        // The parser would take a list for the fields in their order.
+        Some(b'[') => return Err(Problem::new(BAD_BODY, "the body is a list, not an object")),
+        Some(_) => ask.body_as()?,
     };
     let (value, is_dry_run) = (wish.check(&ask)?, is_dry_run(&ask.query)?);
     let mut scanned = Scan::read(&ask, Use::Replay)?

@@ -23,6 +23,7 @@ use crate::body::Whole;
 use crate::changes::Undo;
 use crate::configs::{self, Settings};
 use crate::cores::Cores;
+use crate::desk::Desk;
 use crate::places;
 use crate::topics::{self, is_dry_run, plan, step};
 
@@ -146,19 +147,18 @@ enum Lack {
 }
 
 fn lack(ask: &Ask, name: &str) -> Result<Option<Lack>, Problem> {
-    // The broker will write there for this user.
     ask.visitor
-        .require(Operation::Write, Resource::Topic(name))?;
+        .require(Operation::Describe, Resource::Topic(name))?;
     if ask.desk.topic(name).is_none() {
         return Ok(Some(Lack::Topic));
     }
-    let all = ask
-        .desk
-        .state
-        .catalogue()
-        .map(|all| all.dead_letter_topics());
-    let is_ready = all.iter().flatten().any(|topic| topic.name == name);
-    Ok((!is_ready).then_some(Lack::Config))
+    Ok((!takes_dead_letters(&ask.desk, name)).then_some(Lack::Config))
+}
+
+/// Whether queues may write dead letters to a topic.
+pub(crate) fn takes_dead_letters(desk: &Desk, name: &str) -> bool {
+    let all = desk.state.catalogue().map(|all| all.dead_letter_topics());
+    all.iter().flatten().any(|topic| topic.name == name)
 }
 
 impl Lack {
@@ -294,11 +294,7 @@ fn effect(before: Option<&QueueView>, start: Offset) -> String {
         .map(|(first, end)| end.min(new).saturating_sub(first))
         .sum();
     let effects = [
-        (
-            old.saturating_sub(new) + above,
-            "delivers",
-            "finished records again",
-        ),
+        (old.saturating_sub(new) + above, "brings back", "records"),
         (
             new.saturating_sub(old).saturating_sub(below),
             "skips",

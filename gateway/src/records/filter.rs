@@ -30,6 +30,8 @@ enum Test {
     Key(Finder<'static>),
     /// Text in the header of that name.
     Header(String, Finder<'static>),
+    /// A header of that name with exactly this value.
+    HeaderIs(String, String),
     /// A field of the value, which is JSON.
     Field(Vec<String>, Relation, String),
 }
@@ -70,7 +72,10 @@ impl Filter {
             return Err(Problem::new(BAD_PARAMETER, detail));
         }
         let words = words(text);
-        let is_field = |word: &str| word.trim_start_matches('-').starts_with("value.");
+        let is_field = |word: &str| {
+            let word = word.trim_start_matches('-');
+            word.starts_with("value.") || word.starts_with("header.")
+        };
         let is_sign = |word: &str| RELATIONS.iter().any(|(sign, _)| *sign == word);
         let (mut rest, mut conditions) = (words.as_slice(), Vec::new());
         // People write comparisons as in SQL. Taken as text to search for, these would silently match nothing.
@@ -130,6 +135,10 @@ impl Test {
                 let mut headers = record.headers;
                 headers.any(|(name, value)| name == wanted.as_bytes() && has(finder, value))
             }
+            Self::HeaderIs(wanted, text) => {
+                let mut headers = record.headers;
+                headers.any(|header| header == (wanted.as_bytes(), Some(text.as_bytes())))
+            }
             Self::Anywhere(finder) => {
                 let mut headers = record.headers;
                 has(finder, record.value)
@@ -164,6 +173,13 @@ fn condition(word: &str) -> Condition {
         Some(rest) if !rest.is_empty() => (true, rest),
         _ => (false, word),
     };
+    if let Some(Test::Field(path, relation @ (Relation::Equal | Relation::Different), text)) =
+        word.strip_prefix("header.").and_then(field)
+    {
+        let is_not = is_not != (relation == Relation::Different);
+        let test = Test::HeaderIs(path.join("."), text);
+        return Condition { is_not, test };
+    }
     let finder = |text: &str| Finder::new(text.as_bytes()).into_owned();
     let test = if let Some(text) = word.strip_prefix("key:") {
         Test::Key(finder(text))
