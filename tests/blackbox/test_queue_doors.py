@@ -262,6 +262,15 @@ def test_a_dead_letter_without_its_record_is_put_back_but_never_copied(port):
     assert values(queue.take_exactly(1)) == ["work"]
 
 
+def test_an_expired_record_is_put_back_and_does_not_expire_again(port):
+    queue = Queue(port, "stale").create("work", dead_letters="dlq.stale", configs={"rapidmq.expired.deadletter": True})
+    queue.do("PATCH", "/v1/topics/stale", {"configs": {"rapidmq.ttl.ms": 1}})
+    wait_until("it is old", lambda: queue.state()["oldest_seconds"], pause=0.1)
+    wait_until("it is a dead letter", lambda: queue.take() or queue.letters())
+    assert [one["reason"] for one in queue.letters()] == ["expired"] and queue.replay() == (1, 0, 0)
+    assert values(queue.take_exactly(1)) == ["work"]
+
+
 def test_a_replay_keeps_to_the_end_of_its_plan(port):
     queue = with_letters(port, "planned", "one")
     until = queue.do("POST", "/v1/dead-letters/dlq.planned/replay?dry_run=true")["until"]

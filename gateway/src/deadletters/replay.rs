@@ -213,8 +213,7 @@ impl Planner<'_> {
                 "the time of this request was over; replay again".to_owned(),
             ));
         }
-        // An expired record would only expire again. Its copy has a new timestamp.
-        match letter.reason != "expired" && self.can_put_back(origin, letter).await? {
+        match self.can_put_back(origin, letter).await? {
             true => Ok(Fate::PutBack),
             false => Ok(self.without_original(origin, letter)),
         }
