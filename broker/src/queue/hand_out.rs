@@ -31,6 +31,8 @@ const PASSED_BYTES_MAX: usize = 2 << 20;
 const CUT_BYTES_MIN: usize = 64 << 10;
 /// The pause before an unreadable range is tried again, ms.
 const DAMAGE_PAUSE_MS: u64 = 10_000;
+/// Offsets that are set aside at once where the extent of the trouble is unknown. Single ones would fill the window.
+const UNAVAILABLE_OFFSETS: u64 = 65_536;
 
 /// A hand-out in the making.
 struct Hand<'a> {
@@ -111,9 +113,10 @@ impl Queue {
             next = ready.start;
             match cx.source.read(cx.now, next, step) {
                 Read::Pending => return Err(Later::Event),
-                Read::Damaged(end) => {
-                    self.set_aside(cx, next..end.min(ready.end));
-                    next = end.min(ready.end);
+                Read::Damaged(end) => next = self.set_aside(cx, next..end.min(ready.end)),
+                Read::Unavailable => {
+                    let end = next.checked_add(UNAVAILABLE_OFFSETS).unwrap_or(ready.end);
+                    next = self.set_aside(cx, next..end.min(ready.end));
                 }
                 Read::Batches(batches) => {
                     read += batches.iter().map(|(_, batch)| batch.len()).sum::<usize>();
@@ -238,15 +241,17 @@ impl Queue {
         })
     }
 
-    fn set_aside(&mut self, cx: &Context<'_>, span: Span) {
+    /// Passes unreadable offsets by for a while, and returns their end.
+    fn set_aside(&mut self, cx: &Context<'_>, span: Span) -> Offset {
         debug_assert!(!span.is_empty(), "damage has an extent");
-        let phase = Phase::Damaged(after_ms(cx.now, DAMAGE_PAUSE_MS));
+        let (end, phase) = (span.end, Phase::Damaged(after_ms(cx.now, DAMAGE_PAUSE_MS)));
         for (span, state) in self
             .window
             .select(span, |state| state.phase == Phase::Ready)
         {
             self.window.put(span, state.with(phase.clone()));
         }
+        end
     }
 }
 

@@ -91,24 +91,30 @@ impl Queue {
         {
             return;
         }
-        let trouble = match &self.settings.dead_letters {
-            Some(DeadLetters { target: Ok(target), copies_records, .. }) => {
-                let (target, copies) = (*target, *copies_records);
+        let Some(letters) = &self.settings.dead_letters else {
+            let why = "the group has no dead-letter topic any more; fix: set its errors.deadletterqueue.topic.name";
+            return self.mail.fail(cx, Some(why.to_owned()));
+        };
+        let trouble = match letters.target.clone() {
+            Ok(target) => {
                 let mut bag = self.open_bag(cx, target, committed);
-                if copies {
-                    bag.pack_copies(cx);
-                } else {
-                    while bag.pack(cx, None) {}
+                let is_stuck = !bag.fill(cx, letters) && bag.packed.is_empty();
+                let Bag {
+                    builder, packed, ..
+                } = bag;
+                if !is_stuck {
+                    return self.send(cx, target, (builder, packed));
                 }
-                let Bag { builder, packed, .. } = bag;
-                return self.send(cx, target, (builder, packed));
+                Some("their records cannot be read at present; fix: look for storage errors in the log".to_owned())
             }
-            Some(DeadLetters { target: Err(Obstacle::Uncreated), topic, .. }) => {
+            Err(Obstacle::Uncreated) => {
+                let topic = &letters.topic;
                 cx.core.outputs.push(Output::CreateTopic(topic.clone()));
-                (self.mail.failures > 2).then(|| format!("topic {topic} could not be created; fix: create it with errors.deadletterqueue.group.enable=true"))
+                let fix = "create it with errors.deadletterqueue.group.enable=true";
+                let is_late = self.mail.failures > 2;
+                is_late.then(|| format!("topic {topic} could not be created; fix: {fix}"))
             }
-            Some(DeadLetters { target: Err(Obstacle::Refused(why)), .. }) => Some(why.clone()),
-            None => Some("the group has no dead-letter topic any more; fix: set its errors.deadletterqueue.topic.name".to_owned()),
+            Err(Obstacle::Refused(why)) => Some(why),
         };
         self.mail.fail(cx, trouble);
     }
@@ -197,17 +203,18 @@ impl Queue {
 }
 
 impl Bag<'_> {
-    /// Packs letters with their records, until one has to wait for the device. A letter whose record is gone or cannot be
-    /// read still says where it was.
-    fn pack_copies(&mut self, cx: &mut Context<'_>) {
+    /// Packs letters until one has to wait for the device; `false` if no event will end that wait. A letter whose record
+    /// is gone or damaged still says where it was.
+    fn fill(&mut self, cx: &mut Context<'_>, letters: &DeadLetters) -> bool {
+        debug_assert!(self.packed.is_empty(), "a bag is filled once");
         let mut read = 0;
         while let Some(offset) = self.waiting.front().map(|entry| entry.offset)
             && read < READ_BYTES_MAX
         {
-            let outcome =
-                (offset >= cx.source.visible.log_start).then(|| cx.source.read(cx.now, offset, 1));
-            match outcome {
-                Some(Read::Pending) => return,
+            let is_copied = letters.copies_records && offset >= cx.source.visible.log_start;
+            match is_copied.then(|| cx.source.read(cx.now, offset, 1)) {
+                Some(Read::Pending) => break,
+                Some(Read::Unavailable) => return false,
                 Some(Read::Batches(batches)) => {
                     for (info, batch) in &batches {
                         read += batch.len();
@@ -224,6 +231,7 @@ impl Bag<'_> {
                 self.pack(cx, None);
             }
         }
+        true
     }
 
     fn pack_from(&mut self, cx: &Context<'_>, info: &BatchInfo, batch: &[u8]) {
@@ -244,10 +252,10 @@ impl Bag<'_> {
         }
     }
 
-    /// Adds the next letter; `false` if there is none or it does not fit. Then the others wait for the next batch too.
-    fn pack(&mut self, cx: &Context<'_>, record: Option<&Record<'_>>) -> bool {
+    /// Adds the next letter. If it does not fit, it waits for the next batch with all the others.
+    fn pack(&mut self, cx: &Context<'_>, record: Option<&Record<'_>>) {
         let Some(entry) = self.waiting.pop_front() else {
-            return false;
+            return;
         };
         let own = self.headers(cx, &entry);
         // The instructions of the first topic must not delay or expire the letter.
@@ -269,8 +277,7 @@ impl Bag<'_> {
             .sum();
         let bytes = self.builder.bytes() + own_bytes + record.map_or(0, |record| record.raw.len());
         if bytes > self.bytes_max && !self.packed.is_empty() {
-            self.waiting.clear();
-            return false;
+            return self.waiting.clear();
         }
         let bare = NewRecord {
             timestamp_ms: cx.now.wall.as_millis(),
@@ -290,7 +297,6 @@ impl Bag<'_> {
             .or_else(|_| self.builder.push(&bare));
         assert!(pushed.is_ok(), "the headers alone fit every batch");
         self.packed.push(entry);
-        true
     }
 
     fn headers(

@@ -46,6 +46,8 @@ pub(super) enum Read {
     Pending,
     /// The offsets below this one cannot be read.
     Damaged(Offset),
+    /// The store cannot read there at present, as during a repair, and does not say how far.
+    Unavailable,
 }
 
 /// Why a call could not finish.
@@ -91,7 +93,7 @@ impl Source<'_> {
             return Read::Batches(batches);
         }
         let hole = self.store.holes(self.log).find(|hole| hole.contains(&from));
-        Read::Damaged(hole.map_or(from.next(), |hole| hole.end))
+        hole.map_or(Read::Unavailable, |hole| Read::Damaged(hole.end))
     }
 
     /// Where a new queue begins.
