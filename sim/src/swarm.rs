@@ -15,8 +15,10 @@ mod net;
 mod notes;
 mod operator;
 mod plan;
+mod queues;
 mod run;
 mod truth;
+mod worker;
 mod workload;
 
 use std::collections::BTreeSet;

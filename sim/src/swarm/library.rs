@@ -222,6 +222,11 @@ impl Port<'_> {
         self.library.routes.clear();
     }
 
+    /// The node to which requests for a target go.
+    pub(super) fn node_of(&self, target: &Target) -> Option<usize> {
+        self.library.routes.get(target).map(|route| route.node)
+    }
+
     pub(super) fn forget_epochs(&mut self) {
         self.library
             .routes

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use broker::metadata::SIDE_PREFIX;
 use storage::format::layout::parse_partition;
 
 use super::net::{broker_of, node_of};
@@ -38,6 +39,7 @@ impl Run {
         })?;
         self.await_strength()?;
         self.await_writers("L2 a producer makes no progress", |_| true)?;
+        self.await_workers("L9 a queue is not served", |_| true)?;
         match self.fleet.net.prng.below(16) {
             0 | 1 => self.lose_minority()?,
             2 => self.lose_quorum()?,
@@ -63,6 +65,7 @@ impl Run {
             partition.history.first_undecided().is_none()
         })?;
         self.verify()?;
+        self.await_queues()?;
         self.await_strength()?;
         self.await_partitions("L3 replicas do not converge", PROGRESS_MS, |partition| {
             partition.members().all(|node| {
@@ -102,12 +105,22 @@ impl Run {
             (!run.fleet.is_complete()).then(String::new)
         })?;
         self.await_partitions("L3 an ISR stays short", PROGRESS_MS, |partition| {
-            let wanted = if partition.topic.starts_with("__") {
+            let wanted = if partition.topic.starts_with(SIDE_PREFIX) {
+                1
+            } else if partition.topic.starts_with("__") {
                 3
             } else {
                 2 - usize::from(partition.was_moved)
             };
             partition.record.isr.len() >= partition.record.replicas.len().max(wanted)
+        })?;
+        self.expect("L9 a side partition does not follow", PROGRESS_MS, |run| {
+            let image = &run.fleet.truth.image;
+            image.partitions().find_map(|(tp, side)| {
+                let beside = image.partition(image.beside(tp)?)?;
+                let is_apart = (&side.replicas, side.leader) != (&beside.replicas, beside.leader);
+                is_apart.then(|| format!("{side:?} beside {beside:?}"))
+            })
         })
     }
 
@@ -150,17 +163,16 @@ impl Run {
                     || partition.members().all(|node| node == victim)
             },
         )?;
+        let has_enough = |partition: &Partition| {
+            let replicas = partition.record.replicas.iter();
+            let others = replicas.filter(|replica| node_of(**replica) != victim);
+            others.count() >= usize::from(partition.record.min_isr)
+        };
         self.await_writers(
             "L2 a producer makes no progress with a majority",
-            |partition| {
-                let others = partition
-                    .record
-                    .replicas
-                    .iter()
-                    .filter(|replica| node_of(**replica) != victim);
-                others.count() >= usize::from(partition.record.min_isr)
-            },
+            has_enough,
         )?;
+        self.await_workers("L9 a queue is not served with a majority", has_enough)?;
         self.fleet.notes.reach(Rare::ServedByMajority, victim);
         self.fleet.heal();
         self.await_strength()

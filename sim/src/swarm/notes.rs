@@ -156,6 +156,14 @@ Rebalance,
 CommitFenced,
 /// A transaction committed.
         Transaction,
+        /// A worker's verdicts were confirmed.
+        Settled,
+        /// A queue handed a record out again.
+        Redelivered,
+        /// A queue gave a record up.
+        DeadLetter,
+        /// A partition and its side partition had different leaders.
+        LeadersApart,
         /// Producers went on with a minority cut off.
         ServedByMajority,
         /// Producers went on without a metadata quorum.

@@ -21,7 +21,8 @@ use kafka_wire::{
 use kafka_wire_core::{ApiVersion, StrBytes};
 use model::ids::ConnectionId;
 
-use super::truth::{PRICES, SCRATCH, TICKS, TRADES, TRIMMED, VOLATILE};
+use super::truth::{DEAD, JOBS, PRICES, SCRATCH, TICKS, TRADES, TRIMMED, VOLATILE};
+use super::worker;
 use crate::client::{CREATE, creation, frame, response};
 use crate::network::{Network, Target};
 
@@ -35,6 +36,8 @@ pub(super) enum Chore {
     /// With a replication factor, or -1.
     Create(&'static str, i16),
     DeleteScratch,
+    /// Sets the configs of the share group.
+    ConfigureGroup,
     /// To this number of partitions.
     GrowScratch(i32),
     MinIsr(&'static str, u64),
@@ -141,7 +144,13 @@ impl Chore {
                         ("delete.retention.ms", "0"),
                         ("segment.ms", "300"),
                     ],
-                    TRIMMED => &[("retention.ms", "1500"), ("segment.ms", "300")],
+                    TRIMMED => &[
+                        ("retention.ms", "1500"),
+                        ("segment.ms", "300"),
+                        ("rapidmq.queue.retention", "hold"),
+                    ],
+                    JOBS => &[("rapidmq.queue.retention", "drain")],
+                    DEAD => &[("errors.deadletterqueue.group.enable", "true")],
                     VOLATILE => &[("rapidmq.durability", "memory")],
                     _ => &[],
                 };
@@ -158,16 +167,13 @@ impl Chore {
             }
             Self::GrowScratch(count) => (Target::Any, growth(count)),
             Self::MinIsr(topic, count) => {
-                let mut config = AlterableConfig::default();
-                config.name = StrBytes::from("min.insync.replicas");
-                config.value = Some(StrBytes::from(count.to_string()));
-                let mut resource = AlterConfigsResource::default();
-                (resource.resource_type, resource.resource_name) = (2, StrBytes::from(topic));
-                resource.configs = vec![config];
-                let mut request = IncrementalAlterConfigsRequest::default();
-                request.resources = vec![resource];
-                (Target::Any, frame(&request, VERSION, 0))
+                let configs = [("min.insync.replicas", &*count.to_string())];
+                (Target::Any, alteration((2, topic), &configs))
             }
+            Self::ConfigureGroup => (
+                Target::Any,
+                alteration((32, worker::GROUP), &worker::CONFIGS),
+            ),
             Self::Move(topic, partition, target) => {
                 (Target::Any, reassignment(topic, partition, target))
             }
@@ -209,7 +215,7 @@ impl Chore {
                     .results[0]
                     .error_code
             }
-            Self::MinIsr(..) => {
+            Self::MinIsr(..) | Self::ConfigureGroup => {
                 response::<IncrementalAlterConfigsRequest>(inbox, VERSION)?
                     .1
                     .responses[0]
@@ -232,6 +238,21 @@ impl Chore {
         };
         Some((code, -1))
     }
+}
+
+fn alteration((kind, name): (i8, &'static str), configs: &[(&'static str, &str)]) -> Bytes {
+    let configs = configs.iter().map(|(key, value)| {
+        let mut config = AlterableConfig::default();
+        config.name = StrBytes::from(*key);
+        config.value = Some(StrBytes::from((*value).to_owned()));
+        config
+    });
+    let mut resource = AlterConfigsResource::default();
+    (resource.resource_type, resource.resource_name) = (kind, StrBytes::from(name));
+    resource.configs = configs.collect();
+    let mut request = IncrementalAlterConfigsRequest::default();
+    request.resources = vec![resource];
+    frame(&request, VERSION, 0)
 }
 
 fn growth(count: i32) -> Bytes {

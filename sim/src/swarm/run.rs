@@ -15,7 +15,8 @@ use super::net::{broker_of, node_of};
 use super::notes::Rare;
 use super::operator::{Chore, Operator, partitions_of};
 use super::plan::{Fault, Plan, Step, Whom, below_one_of, index, pick};
-use super::truth::{PRICES, SCRATCH, TICKS, TRADES, TRIMMED, VOLATILE};
+use super::queues;
+use super::truth::{DEAD, PRICES, SCRATCH, TICKS, TRADES, TRIMMED, VOLATILE};
 use super::workload::{Client, Pace, Role};
 use crate::committer::Committer;
 use crate::member::{Protocol, Team};
@@ -49,6 +50,7 @@ pub(super) struct Run {
     pub(super) events: u64,
     pub(super) topics: Vec<&'static str>,
     pub(super) plan: Plan,
+    seed: u64,
     burst_until: Instant,
     /// The actor and the subject of the last awaited state.
     aim: (usize, usize),
@@ -63,6 +65,7 @@ impl Run {
             events: 0,
             topics: vec![TICKS],
             plan: plan.clone(),
+            seed,
             burst_until: Instant::ZERO,
             aim: (0, 0),
         }
@@ -131,7 +134,13 @@ impl Run {
                 .has(&[Fault::Recreate, Fault::AddPartition, Fault::ElectUnclean])
                 .then_some(SCRATCH),
         );
-        let mut roles = vec![Role::Operator(Operator::default())];
+        let workers = queues::hire(self.seed, &mut self.topics);
+        let mut operator = Operator::default();
+        // A broker that knows a topic then knows where its queue starts.
+        operator
+            .chores
+            .extend(workers.first().map(|_| Chore::ConfigureGroup));
+        let mut roles = vec![Role::Operator(operator)];
         for topic in self.topics.iter().copied() {
             for partition in 0..partitions_of(topic) {
                 roles.push(match topic {
@@ -157,6 +166,8 @@ impl Run {
         if !self.plan.has(&[Fault::Hibernate]) {
             roles.extend(members(prng, &self.plan));
         }
+        self.topics.extend(workers.first().map(|_| DEAD));
+        roles.extend(workers);
         self.clients = roles
             .into_iter()
             .enumerate()

@@ -6,6 +6,7 @@
 //! Source: docs/design/testing.md#checked-properties (S9 to S11, S17, S23, S24).
 
 mod history;
+mod jobs;
 mod ledger;
 mod partition;
 mod quorum;
@@ -19,6 +20,7 @@ use bytes::Bytes;
 use model::ids::{MetaIndex, PartitionId, TopicPartition};
 
 pub(super) use history::{Batch, batches_of};
+pub(super) use jobs::{Exchange, Job, Term};
 pub(super) use ledger::{Assignment, Commit, Ledger, PARTITIONS};
 pub(super) use partition::{Excuse, Partition};
 
@@ -37,6 +39,10 @@ pub(super) const TRIMMED: &str = "trimmed";
 pub(super) const VOLATILE: &str = "volatile";
 /// The topic that operators delete, and the only one that they elect uncleanly.
 pub(super) const SCRATCH: &str = "scratch";
+/// The topic that keeps only what its queue has not finished.
+pub(super) const JOBS: &str = "jobs";
+/// The dead-letter topic of all queues.
+pub(super) const DEAD: &str = "dlq.all";
 
 #[derive(Debug, Default)]
 pub(super) struct Truth {
@@ -54,6 +60,16 @@ impl Truth {
         let partition = PartitionId::new(index.cast_unsigned());
         self.partitions
             .get_mut(&TopicPartition { topic, partition })
+    }
+
+    /// The term of a partition's queues, once one node has begun to lead both of its logs.
+    pub(super) fn term(&self, topic: &str, index: i32) -> Option<Term> {
+        let topic = self.image.topic_by_name(topic)?.id;
+        let partition = PartitionId::new(index.cast_unsigned());
+        let tp = TopicPartition { topic, partition };
+        let (node, epoch) = self.partitions.get(&tp)?.term()?;
+        let side = self.partitions.get(&self.image.side_of(tp)?)?.term()?;
+        (side.0 == node).then_some((node, epoch, side.1))
     }
 
     pub(super) fn observe_image(&mut self, node: usize, image: &Arc<Image>, notes: &mut Notes) {
@@ -85,13 +101,14 @@ impl Truth {
                 }
             }
         }
-        for (_, gone) in self
+        for (tp, gone) in self
             .partitions
             .extract_if(.., |tp, _| image.partition(*tp).is_none())
         {
             notes.trace(format_args!("meta {index}: {} is deleted", gone.name));
             notes.reach(Rare::TopicDeleted, node);
-            if gone.topic != SCRATCH {
+            let beside = before.beside(tp).and_then(|tp| before.topic(tp.topic));
+            if beside.map_or(&gone.topic, |topic| &topic.name) != SCRATCH {
                 notes.fail("S23 a live topic vanished", gone.name);
             }
         }
@@ -109,6 +126,7 @@ impl Truth {
                 );
             }
             if before.partition(tp) != Some(record) {
+                count_apart(image, tp, notes);
                 notes.trace(format_args!(
                     "meta {index}: {} {}",
                     partition.name,
@@ -278,6 +296,14 @@ fn judge_change(
 /// Whether a replica was dropped that the partition had before its move.
 fn has_moved(old: &PartitionState, new: &PartitionState) -> bool {
     old.original().iter().any(|one| !new.replicas.contains(one))
+}
+
+fn count_apart(image: &Image, tp: TopicPartition, notes: &mut Notes) {
+    let leader = |tp| image.partition(tp)?.leader;
+    let partner = image.side_of(tp).or(image.beside(tp)).and_then(leader);
+    if let Some((own, other)) = leader(tp).zip(partner).filter(|(own, other)| own != other) {
+        notes.reach_with((Rare::LeadersApart, node_of(own), node_of(other)));
+    }
 }
 
 fn count_change(partition: &Partition, new: &PartitionState, notes: &mut Notes) {

@@ -15,7 +15,8 @@ use super::net::{Event, Packet, RACKS, Socket};
 use super::notes::Rare;
 use super::operator::{Chore, Operator};
 use super::plan::pick;
-use super::truth::{PRICES, SCRATCH, TRIMMED};
+use super::truth::{JOBS, PRICES, SCRATCH, TRIMMED};
+use super::worker::Worker;
 use crate::client::{Pinned, Producer, Reader, Wanted, Writes};
 use crate::committer::Committer;
 use crate::member::Team;
@@ -44,6 +45,7 @@ pub(super) enum Role {
     /// One member of a group whose coordinator assigns.
     Team(Team),
     Classic(Classic),
+    Worker(Worker),
     Operator(Operator),
     /// Asks for the end of a partition again and again.
     Gauge(Operator),
@@ -179,7 +181,7 @@ impl Role {
             Self::Transactor(transactor) if pace == Pace::Verify => transactor.is_done(),
             Self::Transactor(transactor) => transactor.is_idle(),
             Self::Table(table) => table.is_idle(),
-            Self::Team(_) => true,
+            Self::Team(_) | Self::Worker(_) => true,
             Self::Classic(member) => member.reading().is_some(),
             Self::Operator(operator) | Self::Gauge(operator) => operator.chores.is_empty(),
         }
@@ -190,6 +192,7 @@ impl Role {
             Self::Writer(writer) => return writer.work(port, writes),
             Self::Consumer(consumer) => return consumer.work(port, pace, writes),
             Self::Classic(member) => return member.work(port, writes),
+            Self::Worker(worker) => return worker.work(port, pace),
             Self::Operator(operator) => return operator.work(port),
             Self::Gauge(operator) => {
                 if writes == Writes::More && operator.chores.is_empty() {
@@ -328,7 +331,7 @@ impl Consumer {
         let Some(partition) = port.fleet.truth.find(self.topic, self.partition) else {
             return Ok(());
         };
-        let may_be_out_of_range = self.topic == TRIMMED || partition.has_lost();
+        let may_be_out_of_range = [TRIMMED, JOBS].contains(&self.topic) || partition.has_lost();
         if let Some(finding) = self
             .reader
             .finding()

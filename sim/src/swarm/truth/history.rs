@@ -31,6 +31,8 @@ pub(in crate::swarm) struct History {
     /// The committed values by offset, without markers.
     pub(in crate::swarm) values: BTreeMap<u64, Bytes>,
     pub(in crate::swarm) newest: Newest,
+    /// The partition and the offset that each committed dead letter names.
+    pub(in crate::swarm) dead_letters: Vec<(String, u64)>,
     /// The epoch and the next sequence of each producer.
     producers: BTreeMap<ProducerId, (ProducerEpoch, u32)>,
     /// The producer of each transactional offset that is undecided, or `None` if it was aborted.
@@ -72,6 +74,26 @@ impl Batch {
         });
         values.collect()
     }
+
+    fn dead_letters(&self) -> Vec<(String, u64)> {
+        let mut scratch = Vec::new();
+        let records = Records::open(&self.bytes, &self.info, &mut scratch);
+        let sources = records
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter_map(|record| {
+                let header = |name: &str| {
+                    let is_meant =
+                        |key: &[u8]| key.strip_prefix(b"__dlq.errors.") == Some(name.as_bytes());
+                    let (_, value) = record.headers.clone().find(|(key, _)| is_meant(key))?;
+                    std::str::from_utf8(value?).ok()
+                };
+                let source = format!("{}/{}", header("topic")?, header("partition")?);
+                Some((source, header("offset")?.parse().ok()?))
+            });
+        sources.collect()
+    }
 }
 
 impl History {
@@ -100,6 +122,7 @@ impl History {
         let (_, batch) = found.ok_or("S13 a committed batch was never written")?;
         let (info, end) = (batch.info, batch.info.end_offset().get());
         self.values.extend(batch.unpack(&mut self.newest));
+        self.dead_letters.extend(batch.dead_letters());
         let Some(producer) = info.producer else {
             return Ok(end);
         };

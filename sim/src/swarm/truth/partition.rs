@@ -18,7 +18,8 @@ use model::time::Instant;
 use storage::LogId;
 
 use super::history::History;
-use super::{TRIMMED, VOLATILE, describe, has_moved, require};
+use super::jobs::Jobs;
+use super::{JOBS, TRIMMED, VOLATILE, describe, has_moved, require};
 use crate::swarm::net::{Address, NODES_MAX, broker_of, node_of};
 use crate::swarm::notes::{Notes, Rare};
 
@@ -74,6 +75,7 @@ pub(in crate::swarm) struct Partition {
     pub(super) proposed: Vec<(BrokerId, BrokerEpoch)>,
     pub(in crate::swarm) replicas: [Replica; NODES_MAX],
     pub(in crate::swarm) history: History,
+    pub(in crate::swarm) jobs: Jobs,
     /// Whether an operator has asked for an unclean election.
     pub(in crate::swarm) is_loss_accepted: bool,
     /// Whether an operator has chosen its replicas.
@@ -85,7 +87,7 @@ pub(in crate::swarm) struct Partition {
     /// The highest log start of any leader.
     pub(in crate::swarm) start: u64,
     /// The highest log start that any leader has decided. Its write may complete after the leadership has ended.
-    start_decided: u64,
+    pub(in crate::swarm) start_decided: u64,
     changed_at: Instant,
     /// The process that leads each epoch, and its log end.
     leaders: BTreeMap<LeaderEpoch, (Address, u64)>,
@@ -119,6 +121,7 @@ impl Partition {
             proposed: Vec::new(),
             replicas: Default::default(),
             history: History::default(),
+            jobs: Jobs::default(),
             is_loss_accepted: false,
             was_moved: false,
             committed: Vec::new(),
@@ -132,6 +135,14 @@ impl Partition {
 
     pub(in crate::swarm) fn committed(&self) -> u64 {
         self.committed.len() as u64
+    }
+
+    /// The leader and its epoch, once that node knows of them.
+    pub(super) fn term(&self) -> Option<(usize, LeaderEpoch)> {
+        let node = node_of(self.record.leader?);
+        let seen = self.replicas[node].seen?;
+        let is_leading = seen.role == Role::Leader && seen.epoch == self.record.leader_epoch;
+        is_leading.then_some((node, seen.epoch))
     }
 
     pub(in crate::swarm) fn is_volatile(&self) -> bool {
@@ -383,7 +394,7 @@ impl Partition {
             self.do_members_hold()
         })?;
         require("S23 records were deleted without retention", || {
-            seen.start == 0 || self.topic == TRIMMED
+            seen.start == 0 || self.topic == TRIMMED || self.topic == JOBS
         })?;
         if self.has_lost() {
             return Ok(());
