@@ -74,6 +74,14 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} falls further behind in {{ $labels.topic }}."
           fix: "Check whether its consumers run, and add some if they do: /v1/groups/NAME"
+      - alert: RapidmqQueueHeldUp
+        expr: "rapidmq_group_queue_held_up_partitions > 0"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The queue of {{ $labels.group }} on {{ $labels.topic }} is held up."
+          fix: "Run rapidmq queue list: it names the bound that was reached, or why dead letters cannot be written."
       - alert: RapidmqConnectionsRefused
         expr: "increase(rapidmq_connections_refused_total[5m]) > 0"
         for: 5m
