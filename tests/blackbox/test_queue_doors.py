@@ -357,7 +357,7 @@ def test_any_broker_of_a_cluster_serves_a_queue_across_a_kill(tmp_path):
         cluster.wait_in_sync("jobs")
         first.do("PATCH", first.path, {"lock": "1h", "dead_letters": "dlq.jobs"})
         wait_until("all know the rules", lambda: all(door.port.ask("GET", "/v1/topics/dlq.jobs")[0] == 200 for door in doors))
-        second.start("start")
+        wait_until("the queue exists", lambda: second.port.ask("POST", f"{second.path}/start", {"at": "start"})[0] == 200, 90)
         third.write(*map(str, range(30)))
         taken = first.take_exactly(30)
         second.settle(accept=receipts(taken[:10]), reject=receipts(taken[10:20]))
