@@ -3,7 +3,7 @@
 //! Owns: the verbs.
 //! Never: settles a record that it could not print.
 //! Invariants: standard output of `take` carries only records.
-//! Source: docs/queues.md.
+//! Source: docs/queues.md#a-first-queue.
 
 use std::time::Duration;
 
