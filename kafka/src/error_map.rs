@@ -149,6 +149,25 @@ impl Code {
     }
 }
 
+/// An element that is refused here, without a command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    /// Why, for the client.
+    pub(crate) code: Code,
+    /// Why, for the user.
+    pub(crate) message: String,
+}
+
+impl Refusal {
+    /// A refusal; `message` is one sentence for the user.
+    pub(crate) fn new(code: Code, message: impl Into<String>) -> Self {
+        Self {
+            code,
+            message: message.into(),
+        }
+    }
+}
+
 /// The code for a missing right.
 pub(crate) const fn denied(denied: Denied) -> Code {
     match denied.kind {

@@ -15,7 +15,7 @@ use smallvec::SmallVec;
 use crate::codec::names::Names;
 use crate::codec::{self, Few, ResponseError, ResponseHeader};
 use crate::config::KafkaConfig;
-use crate::error_map::Code;
+pub(crate) use crate::error_map::Refusal;
 use crate::frame::Request;
 use crate::handlers::{Appends, Sessions, ShareSession};
 use crate::jobs::Jobs;
@@ -367,25 +367,6 @@ pub(crate) fn in_turn(
         Step::Wait(work) => Step::Poll(Box::new(InTurn { held, work })),
         Step::Done(_) | Step::Poll(_) => step,
     })
-}
-
-/// An element that is refused here, without a command.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
-    /// Why, for the client.
-    pub(crate) code: Code,
-    /// Why, for the user.
-    pub(crate) message: String,
-}
-
-impl Refusal {
-    /// A refusal; `message` is one sentence for the user.
-    pub(crate) fn new(code: Code, message: impl Into<String>) -> Self {
-        Self {
-            code,
-            message: message.into(),
-        }
-    }
 }
 
 /// Asks for the elements that were not refused with one command, and answers with all of them in order.

@@ -133,6 +133,11 @@ impl Share {
             assignment: Bytes::new(),
         });
         let workers = self.members.iter().zip(self.assignments(topics));
+        debug_assert_eq!(
+            workers.len(),
+            self.members.len(),
+            "every member has an assignment"
+        );
         let workers = workers.map(|((id, worker), assignment)| ReaderView {
             member: id.clone(),
             instance: None,
@@ -163,6 +168,10 @@ impl Share {
     }
 
     fn insert(&mut self, id: &str, worker: Worker) {
+        debug_assert!(
+            !worker.session.is_set(),
+            "a session begins after the insertion"
+        );
         for topic in &worker.profile.topics {
             *self.subscribers.entry(topic.clone()).or_default() += 1;
         }
@@ -170,6 +179,10 @@ impl Share {
         self.changed.insert(Entry::Member(id.to_owned()));
         let old = self.members.insert(id.to_owned(), worker);
         assert!(old.is_none(), "a member is inserted once");
+        debug_assert!(
+            self.said >= WORKER_BYTES * self.members.len(),
+            "every member is counted"
+        );
     }
 
     fn remove(&mut self, effects: &mut Effects, id: &str) -> Option<Worker> {

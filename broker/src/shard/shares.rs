@@ -88,6 +88,7 @@ impl Shard {
         chores.errands -= 1;
         match answer {
             Answer::Reply(Reply::Queue(QueueReply::Topics(Ok(topics)))) => {
+                debug_assert!(chores.left.is_empty(), "the topics are asked for once");
                 chores.left = topics
                     .iter()
                     .map(|one| (one.id, 0..one.partitions))
@@ -144,6 +145,7 @@ impl Shard {
                 self.chores.errands += 1;
                 self.ask(now, Purpose::Chore, command.into());
             }
+            debug_assert!(self.chores.errands <= ERRANDS_MAX, "errands are bounded");
             if self.chores.errands > 0 {
                 return;
             }
@@ -154,6 +156,10 @@ impl Shard {
     fn end_chore(&mut self, now: Now, group: &str, chore: &Chore) {
         debug_assert_eq!(self.chores.errands, 0, "no answer outlives its chore");
         self.chores.waiting.pop_front();
+        debug_assert!(
+            self.chores.left.is_empty() || self.chores.failure.is_some(),
+            "only a failure leaves partitions out"
+        );
         self.chores.left.clear();
         self.chores.is_begun = false;
         match (chore, self.chores.failure.take()) {

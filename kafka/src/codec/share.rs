@@ -17,8 +17,7 @@ use model::ids::TopicId;
 use super::read::Reader;
 use super::write::Writer;
 use super::{ResponseError, ResponseHeader, WireError, finish_frame};
-use crate::error_map::Code;
-use crate::gather::Refusal;
+use crate::error_map::{Code, Refusal};
 use crate::limits::REQUEST_PARTITIONS_MAX;
 
 /// First version with renewals and an exact limit of records.

@@ -101,6 +101,11 @@ fn window(partitions: u32, rank: Rank) -> Vec<PartitionId> {
     let first = u64::from(rank.before) * u64::from(partitions) / u64::from(rank.of);
     let first = u32::try_from(first).unwrap_or(0);
     let wrapped = width.saturating_sub(partitions - first);
+    debug_assert!(wrapped <= first, "a window has no partition twice");
+    debug_assert!(
+        u64::from(width) * u64::from(rank.of) >= u64::from(partitions),
+        "the windows cover the topic"
+    );
     let all = (0..wrapped).chain(first..first + width - wrapped);
     all.map(PartitionId::new).collect()
 }

@@ -14,6 +14,7 @@ use api::group::share::ShareBeat;
 use model::limits::SHARE_GROUP_MEMBERS_MAX;
 use model::time::Now;
 
+use super::records::Entry;
 use super::{Profile, Share, Worker};
 use crate::coordinator::Topics;
 use crate::group::effects::Effects;
@@ -47,6 +48,11 @@ impl Share {
             }
         }
         self.look_at_topics(topics);
+        debug_assert_eq!(
+            self.seen,
+            Some(topics.version()),
+            "the epoch covers the present topics"
+        );
         self.refresh(effects, now, &id, topics);
         let worker = self.members.get_mut(&id);
         let told = worker.and_then(|worker| worker.told.replace(self.epoch));
@@ -65,6 +71,10 @@ impl Share {
         let removed = self.remove(effects, id);
         debug_assert!(removed.is_some(), "only a member is dismissed");
         self.begin_epoch(topics);
+        debug_assert!(
+            self.changed.contains(&Entry::Member(id.to_owned())),
+            "its tombstone is due"
+        );
     }
 
     /// Restarts a member's session.
@@ -128,6 +138,10 @@ impl Share {
         let config = &effects.config;
         let members_max = config.members_max.min(SHARE_GROUP_MEMBERS_MAX);
         let growth = after.saturating_sub(before.unwrap_or(0));
+        debug_assert!(
+            before.unwrap_or(0) <= self.said,
+            "a member's bytes are part of the group's"
+        );
         growth == 0
             || (before.is_some() || self.members.len() < members_max)
                 && after <= config.protocol_bytes_max

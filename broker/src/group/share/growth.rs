@@ -62,6 +62,7 @@ impl Groups {
                 "the growth is that of this count"
             );
             known.partitions = added.end;
+            debug_assert!(added.start < added.end, "a count only grows");
             share.changed.insert(Entry::Topics);
             share.begin_epoch(topics);
             group.write_readers(&mut self.effects);
@@ -108,6 +109,12 @@ impl Share {
                 Some(_) | None => {}
             }
         }
+        debug_assert!(
+            self.growth
+                .as_ref()
+                .is_none_or(|(id, _)| self.known.contains_key(id)),
+            "only a known topic grows"
+        );
         if is_changed {
             self.changed.insert(Entry::Topics);
         }

@@ -154,6 +154,7 @@ impl Group {
             self.readers.remember([Part::Classic]);
         }
         self.dissolve(effects);
+        debug_assert!(self.streams.is_none(), "a group has one kind");
         self.enter(Phase::Share, now.wall);
         PROTOCOL_TYPE.clone_into(&mut self.protocol_type);
         self.share = Some(Box::new(share));
@@ -190,6 +191,10 @@ impl Group {
         topics: &dyn Topics,
     ) {
         let Some(share) = &mut self.share else { return };
+        debug_assert!(
+            matches!(wake_up.1, TimerKey::Session { .. }),
+            "a worker has no other timer"
+        );
         let Some(worker) = share.members.get_mut(id) else {
             return;
         };

@@ -83,6 +83,10 @@ impl Loaded {
             share.refresh(effects, now, &id, topics);
         }
         share.changed.clear();
+        debug_assert!(
+            share.seen.is_none(),
+            "the first heartbeat looks at the topics"
+        );
         group.become_share(effects, now, share);
     }
 }
