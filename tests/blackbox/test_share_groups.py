@@ -51,6 +51,7 @@ class Stage:
 
     def write(self, topic, values, partition=0):
         producer = Producer({"bootstrap.servers": self.broker.address, "enable.idempotence": True, "batch.num.messages": 50, "log_level": 0})
+        wait_until("the producer knows the partition", lambda: partition in producer.list_topics(topic, PATIENCE).topics[topic].partitions)
         failures = []
         for value in values:
             producer.produce(topic, str(value), partition=partition, on_delivery=lambda error, _: error and failures.append(error))
@@ -184,6 +185,9 @@ def test_kafkas_tools_configure_show_reset_and_delete_a_group(stage, scenes):
     def groups(*words):
         return scenes.tool("consumer.group.ShareGroupCommand", *words)
 
+    def wait_until_empty():
+        wait_until("the group is empty", lambda: every(stage.ask("ShareGroupDescribe", group_ids=["tools"]), "group_state") == ["Empty"], PATIENCE)
+
     stage.topic("tools", 2)
     stage.write("tools", range(10))
     configs = "ConfigCommand", "--entity-type", "groups", "--entity-name", "tools"
@@ -196,10 +200,12 @@ def test_kafkas_tools_configure_show_reset_and_delete_a_group(stage, scenes):
         assert "tools Share share" in scenes.tool("GroupsCommand", "--list")
         own = json.loads(stage.broker.cli("group", "describe", "tools", "-o", "json").stdout)
         assert (own["type"], own["members"][0][3]) == ("share", "tools:0,1")
-        shown = json.load(urllib.request.urlopen(f"http://{stage.broker.http}/v1/groups/tools"))
+        url = f"http://{stage.broker.http}/v1/groups"
+        wait_until("the gateway knows the group", lambda: b'"tools"' in urllib.request.urlopen(url).read(), PATIENCE)
+        shown = json.load(urllib.request.urlopen(f"{url}/tools"))
         assert (shown["protocol_type"], len(shown["members"])) == ("share", 1)
         assert every(stage.ask("DeleteGroups", groups_names=["tools"]), "error_code") == [NON_EMPTY_GROUP]
-    wait_until("the group is empty", lambda: every(stage.ask("ShareGroupDescribe", group_ids=["tools"]), "group_state") == ["Empty"], PATIENCE)
+    wait_until_empty()
     groups("--reset-offsets", "--group", "tools", "--topic", "tools", "--to-earliest", "--execute")
     assert re.search(r"tools tools 0 0 10\b", groups("--describe", "--group", "tools"))
     groups("--delete-offsets", "--group", "tools", "--topic", "tools")
@@ -207,6 +213,7 @@ def test_kafkas_tools_configure_show_reset_and_delete_a_group(stage, scenes):
     out = scenes.tool("VerifiableShareConsumer", "--topic", "tools", "--group-id", "tools", "--max-messages", 10, "--acknowledgement-mode", "sync")
     events = [json.loads(line) for line in out.splitlines() if line.startswith("{")]
     assert sum(one["count"] for one in events if one["name"] == "offsets_acknowledged" and one["success"]) == 10, out
+    wait_until_empty()
     assert "successful" in groups("--delete", "--group", "tools")
     assert stage.offsets("tools") == {} and "tools" not in groups("--list")
 
@@ -249,6 +256,7 @@ def test_a_cluster_keeps_acceptances_over_an_election_and_changes_queues_of_othe
         Stage(cluster.coordinator("workers")).wait_for_offsets("workers", {("jobs", index): (index, 5 - index) for index in range(3)})
         with librdkafka(cluster.bootstrap, "workers", "jobs") as worker:
             assert [one[:2] for one in accept(worker, 12)] == [(index, offset) for index in range(3) for offset in range(index, 5)]
+        cluster.wait_in_sync()
         cluster.leader("jobs").kill()
         cluster.wait_in_sync(replicas=2)
         stage = Stage(cluster.coordinator("workers"))
