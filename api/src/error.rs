@@ -237,6 +237,9 @@ pub enum DeleteRecordsError {
     /// Only the broker removes records of its own topics.
     #[error("records of an internal topic cannot be deleted")]
     InternalTopic,
+    /// A delayed record or a schedule needs the log from this offset on.
+    #[error("delayed records or schedules need the log from offset {0} on")]
+    Waiting(Offset),
 }
 
 /// Why a metadata change was refused.

@@ -17,6 +17,7 @@ pub mod cluster;
 pub mod command;
 pub mod config;
 pub mod coordinator;
+pub mod delay;
 pub mod error;
 pub mod fault;
 pub mod group;

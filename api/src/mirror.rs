@@ -10,8 +10,8 @@ mod tests;
 
 use bytes::BytesMut;
 use model::batch::{
-    BatchBuilder, BatchError, BatchInfo, Batches, Compression, Marker, clear_transaction,
-    stamp_offset_epoch,
+    BatchBuilder, BatchError, BatchInfo, Batches, Compression, Marker, Stage, clear_transaction,
+    stamp_offset_epoch, stamp_stage,
 };
 use model::ids::{PartitionId, TopicId};
 use model::limits::mirror::{GAP_OFFSETS_MAX, RUN_BATCHES_MAX};
@@ -163,6 +163,10 @@ impl Plan {
 
     fn take(&mut self, info: &BatchInfo, bytes: &[u8]) -> Result<(), PlanError> {
         let (base, end) = (info.base_offset, self.end());
+        if info.stage == Stage::Note {
+            // A carrier of the source stands for hidden offsets.
+            return self.fill(info.end_offset());
+        }
         if base < end && !info.is_empty() {
             return Err(PlanError::Overlap { base, end });
         }
@@ -178,6 +182,10 @@ impl Plan {
         }
         self.fill(base)?;
         let mut batch = BytesMut::from(bytes);
+        if info.stage != Stage::Ordinary {
+            // The source's passes are not those of this log.
+            stamp_stage(&mut batch, Stage::Ordinary);
+        }
         if info.is_empty() && info.is_transactional {
             // The batch only keeps a producer's sequence, and its marker may be gone.
             clear_transaction(&mut batch);

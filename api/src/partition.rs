@@ -16,6 +16,7 @@ use model::offset::{LeaderEpoch, Offset};
 use model::time::Instant;
 use smallvec::SmallVec;
 
+use crate::delay::{DelayCommand, DelayError, Waitlist};
 use crate::error::{AppendError, DeleteRecordsError, PartitionError, ReadError};
 use crate::metadata::TopicKey;
 use crate::mirror::Place;
@@ -59,6 +60,8 @@ pub enum PartitionCommand {
     Trim(DeleteRecords),
     /// Append one batch if the log ends where the writer expects.  Reply: [`PartitionReply::Appended`].
     AppendIf(Box<AppendIf>),
+    /// List or cancel delayed records.  Reply: [`PartitionReply::Waiting`] or [`PartitionReply::Cancelled`].
+    Delay(DelayCommand),
 }
 
 /// Replies to partition commands.
@@ -78,6 +81,10 @@ pub enum PartitionReply {
     RecordsDeleted(Result<Offset, DeleteRecordsError>),
     /// To `EndTransaction`: its marker is as durable as the records, or there was nothing to end.
     TransactionEnded(Result<(), AppendError>),
+    /// To a list of delayed records.
+    Waiting(Result<Waitlist, DelayError>),
+    /// To a cancellation: it is committed.
+    Cancelled(Result<(), DelayError>),
 }
 
 impl PartitionCommand {
@@ -99,6 +106,7 @@ impl PartitionCommand {
             Self::EndTransaction(end) => (&end.topic, end.partition),
             Self::AppendIf(one) => (&one.append.topic, one.append.partition),
             Self::Place(place) => (&place.topic, place.partition),
+            Self::Delay(command) => (&command.topic, command.partition),
         };
         Route::Partition(topic, partition)
     }
@@ -119,6 +127,7 @@ impl PartitionCommand {
                 PartitionReply::RecordsDeleted(Err(DeleteRecordsError::Read(error.into())))
             }
             Self::EndTransaction(_) => PartitionReply::TransactionEnded(Err(error.into())),
+            Self::Delay(command) => command.wish.refused(error.into()),
         })
     }
 }

@@ -374,6 +374,22 @@ problems! {
     NO_DEAD_LETTERS = "RMQ-8007" 404 "this is not a dead-letter topic",
         "its config errors.deadletterqueue.group.enable is not true",
         "`rapidmq dlq list` names the dead-letter topics and their queues";
+    /// Nothing waits at the offset of a cancellation.
+    NOT_WAITING = "RMQ-8101" 404 "nothing waits there",
+        "the offset holds no delayed record, or its schedule was replaced or ended",
+        "`rapidmq delay list` shows what waits";
+    /// A cancellation came after the due time.
+    TOO_LATE = "RMQ-8102" 409 "it is too late to cancel",
+        "the record was due, and its copy is in the topic unless it was cancelled before",
+        "send a record that undoes its effect";
+    /// The leader can neither read nor write.
+    DELAYS_STALLED = "RMQ-8103" 503 "the delayed records stand still",
+        "the partition's log cannot be read or written now; nothing is lost, and publishing goes on afterwards",
+        "look at `rapidmq cluster status` and at the free disk space, and try again";
+    /// A deletion would take records that wait.
+    STILL_WAITING = "RMQ-8104" 409 "records still wait there",
+        "a delayed record or a schedule lives in the part of the log that would be deleted",
+        "delete only below the offset in the detail, or cancel what `rapidmq delay list` shows";
     /// The condition of an append does not hold.
     CONDITION_FAILED = "RMQ-8201" 412 "the partition does not end at the expected offset",
         "somebody else has written to it; nothing of this request was stored",

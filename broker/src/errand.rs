@@ -65,6 +65,7 @@ pub fn can_travel(command: &Command) -> bool {
             | Partition::CancelFetch { .. }
             | Partition::ListOffset(_)
             | Partition::DeleteRecords(_)
+            | Partition::Delay(_)
             | Partition::EndTransaction(_),
         )
         | Command::Group(

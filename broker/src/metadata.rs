@@ -14,6 +14,7 @@ pub mod configs;
 mod decoys;
 mod duties;
 mod goals;
+mod headers;
 pub mod image;
 mod internal;
 pub mod levels;

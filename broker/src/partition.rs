@@ -8,6 +8,7 @@
 
 pub mod append;
 pub mod fetch;
+pub mod hidden;
 pub mod lookup;
 pub(crate) mod replicated;
 pub mod waiters;
@@ -38,6 +39,8 @@ pub struct Partition {
     pub is_internal: bool,
     /// Whether only a mirror writes to it.
     pub is_mirrored: bool,
+    /// Present if its topic has ever acted on headers, so that its log may hold hidden records.
+    pub hidden: Option<hidden::HiddenRun>,
     /// Present generation of leadership.
     pub leader_epoch: LeaderEpoch,
     /// The log end when this leadership began. An earlier leader may have committed anything below it.

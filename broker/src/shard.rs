@@ -16,6 +16,7 @@ mod conditions;
 mod confirm;
 mod control;
 mod dead_letters;
+mod delays;
 mod departures;
 mod directory;
 mod elections;
@@ -211,6 +212,10 @@ enum Due {
     Queues,
     /// A lock, a pause or a wait ends in the queues of this log.
     Queue(LogId),
+    /// Something that waits in a partition may be due.
+    Delay(LogId),
+    /// Partitions with delayed records have their turns.
+    Delays,
     /// The orderly stop begins.
     Stop,
 }
@@ -238,6 +243,7 @@ pub struct Shard {
     schemas: Checks,
     deadlines: Deadlines<Due>,
     retries: Retries,
+    delays: delays::Delays,
     proposals: Proposals,
     producer_ids: ProducerIds,
     quotas: Rc<Ledger>,
@@ -297,6 +303,7 @@ impl Shard {
             schemas: Checks::default(),
             deadlines: Deadlines::default(),
             retries: Retries::default(),
+            delays: delays::Delays::default(),
             routes: None,
             departures: Departures::default(),
             proposals: Proposals::default(),
@@ -476,10 +483,12 @@ impl Shard {
             PartitionCommand::EndTransaction(end) => self.end_transaction(now, origin, &end),
             PartitionCommand::AppendIf(conditional) => self.append_if(now, origin, *conditional),
             PartitionCommand::Place(place) => self.place_run(now, origin, place),
+            PartitionCommand::Delay(command) => self.handle_delay_command(now, origin, &command),
         }
     }
 
     fn handle_timeout(&mut self, now: Now) -> Result<(), Fatal> {
+        let mut has_delays = false;
         while let Some(due) = self.deadlines.pop_due(now.instant) {
             match due {
                 Due::Fetch(log, origin) => self.expire_fetch(now, log, origin),
@@ -496,8 +505,13 @@ impl Shard {
                 Due::Unlisting(broker) => self.unlist(broker),
                 Due::Queues => self.serve_queues(now),
                 Due::Queue(log) => self.expire_queue_timer(log),
+                Due::Delay(log) => self.expire_delay(log),
+                Due::Delays => has_delays = true,
                 Due::Stop => self.begin_stop(now),
             }
+        }
+        if has_delays {
+            self.run_delays(now);
         }
         debug_assert!(
             self.marker_hold.is_none() || !self.deadlines.is_empty(),

@@ -6,9 +6,10 @@
 //! Source: docs/design/testing.md#fuzzing, docs/design/kafka.md#validation.
 
 use model::batch::{
-    BatchInfo, Batches, HEADER_BYTES, KeyRule, Marker, Records, batch_len, check_outline,
-    deep_check, stamp_log_append_time, stamp_offset_epoch,
+    BatchInfo, Batches, HEADER_BYTES, KeyRule, Marker, Records, Retained, Stage, batch_len,
+    check_outline, deep_check, parked, stamp_log_append_time, stamp_offset_epoch,
 };
+use model::instructions::{Instructions, Wait};
 use model::offset::{LeaderEpoch, Offset};
 
 /// Payloads above this are not decompressed, to keep runs short.
@@ -57,10 +58,40 @@ fn read(data: &[u8]) {
         taken += batch.len();
         assert!(taken <= data.len(), "batches lie inside the input");
         walk(batch, &info);
+        delays(batch, &info);
         stamp(batch, &info);
     }
     if let Ok(info) = BatchInfo::parse_header(data) {
         walk(data, &info);
+    }
+}
+
+/// Instructions come from clients, and notes from a file.
+fn delays(batch: &[u8], info: &BatchInfo) {
+    if info.len() > HEADER_BYTES + PAYLOAD_BYTES_MAX {
+        return;
+    }
+    let _is_understood = broker::delay::note::is_understood(batch, info);
+    let mut scratch = Vec::new();
+    if let Ok(Retained::Some(rest)) = parked::visible(batch, info, Offset::ZERO, &mut scratch) {
+        assert_eq!(
+            BatchInfo::parse(&rest).map(|rest| rest.stage),
+            Ok(Stage::Ordinary)
+        );
+    }
+    let records = Records::open(batch, info, &mut scratch)
+        .into_iter()
+        .flatten();
+    for record in records.map_while(Result::ok) {
+        let wanted = Instructions::parse(record.headers).unwrap_or_default();
+        let (arrival, after) = (info.max_timestamp, record.timestamp(info));
+        if let Some(Wait::Repeating(schedule)) = wanted.wait(arrival) {
+            let next = schedule.next(arrival, after);
+            let count = schedule
+                .between(arrival, after, next)
+                .map_or(0, |all| all.count);
+            assert!(count <= 1, "no occurrence lies before the next one");
+        }
     }
 }
 

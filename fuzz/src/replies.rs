@@ -140,6 +140,7 @@ fn partition_reply(
             true => Err(AppendError::DiskFull),
             false => Ok(()),
         }),
+        PartitionCommand::Delay(command) => command.wish.refused(PartitionError::NotLeader.into()),
         PartitionCommand::Place(_) | PartitionCommand::AppendIf(_) => {
             PartitionReply::Appended(Err(AppendError::DiskFull))
         }

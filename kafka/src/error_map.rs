@@ -308,7 +308,7 @@ pub(crate) fn queue(error: &QueueError) -> Code {
 pub(crate) fn delete_records(error: &DeleteRecordsError) -> Code {
     match error {
         DeleteRecordsError::Read(error) => read(error),
-        DeleteRecordsError::Policy => Code::PolicyViolation,
+        DeleteRecordsError::Policy | DeleteRecordsError::Waiting(_) => Code::PolicyViolation,
         DeleteRecordsError::InternalTopic => Code::InvalidTopicException,
     }
 }

@@ -127,3 +127,15 @@ fn a_compressed_marker_is_refused() {
         Err(BatchError::Inconsistent("a control batch is compressed").into())
     );
 }
+
+#[test]
+fn a_carrier_is_a_gap_and_a_copy_is_an_ordinary_record() {
+    let carrier = model::batch::parked::carrier(Offset::new(3), Offset::new(9), LeaderEpoch::ZERO);
+    let mut copy = record(9, 0);
+    stamp_stage(&mut copy, Stage::Published);
+    let runs = plan(Offset::new(3), &[carrier, copy].concat()).unwrap();
+    let batches = runs.into_iter().flat_map(Run::into_batches);
+    let outline = batches.map(|(info, _)| (info.end_offset().get(), info.records, info.stage));
+    let expected = [(9, 0, Stage::Ordinary), (10, 1, Stage::Ordinary)];
+    assert_eq!(outline.collect::<Vec<_>>(), expected);
+}

@@ -13,6 +13,7 @@ use super::{
     TOO_FEW_REPLICAS, TOO_LARGE, TOPIC_EXISTS, UNCONFIRMED, UNKNOWN_BROKER, UNKNOWN_GROUP,
     UNKNOWN_PARTITION, UNKNOWN_TOPIC,
 };
+use crate::delay::DelayError;
 use crate::error::{
     AppendError, DeleteRecordsError, GroupError, MetadataError, PartitionError, ReadError,
 };
@@ -108,6 +109,19 @@ impl From<&DeleteRecordsError> for &'static Kind {
             DeleteRecordsError::Read(error) => error.into(),
             DeleteRecordsError::Policy => KEEPS_RECORDS,
             DeleteRecordsError::InternalTopic => OWN_TOPIC,
+            DeleteRecordsError::Waiting(_) => super::STILL_WAITING,
+        }
+    }
+}
+
+impl From<&DelayError> for &'static Kind {
+    fn from(error: &DelayError) -> Self {
+        match error {
+            DelayError::Partition(error) => error.into(),
+            DelayError::NotWaiting(_) => super::NOT_WAITING,
+            DelayError::TooLate(_) => super::TOO_LATE,
+            DelayError::TooManyCancelled(_) => LIMIT_REACHED,
+            DelayError::Stalled(_) => super::DELAYS_STALLED,
         }
     }
 }
@@ -179,6 +193,7 @@ problems_of!(
     AppendError,
     ReadError,
     DeleteRecordsError,
+    DelayError,
     GroupError,
     QueueError
 );

@@ -8,6 +8,7 @@
 
 use api::Ticket;
 use api::command::Command;
+use api::delay::{DelayCommand, DelayError, DelayWish, Waiting, Waitlist};
 use api::error::{
     AppendError, DeleteRecordsError, GroupError, PartitionError, ReadError, TransactionError,
 };
@@ -116,6 +117,9 @@ structs! {
     ListOffset { topic, partition, leader_epoch, isolation, query }
     DeleteRecords { topic, partition, before }
     AppendIf { append, end }
+    DelayCommand { topic, partition, wish }
+    Waitlist { first, records, schedules }
+    Waiting { offset, due_ms, arrival_ms, key, value, value_bytes, schedule }
     Appended { base_offset, log_append_time, log_start, header }
     Fetched { records, bytes, high_watermark, last_stable, log_start, diverging, aborted }
     ListedOffset { offset, timestamp, leader_epoch }
@@ -161,10 +165,11 @@ enums! {
     HeaderFound { 0 Believed, 1 Right, 2 Corrected }
     PartitionCommand {
         0 Append(one), 1 Fetch(one), 2 CancelFetch { topic, partition, ticket }, 3 ListOffset(one),
-        4 DeleteRecords(one), 5 EndTransaction(one), 24 AppendIf(one); _ => NO_LAYOUT
+        4 DeleteRecords(one), 5 EndTransaction(one), 18 Delay(one), 24 AppendIf(one); _ => NO_LAYOUT
     }
     PartitionReply {
-        0 Appended(one), 1 Fetched(one), 2 Offset(one), 3 RecordsDeleted(one), 4 TransactionEnded(one); _ => NO_LAYOUT
+        0 Appended(one), 1 Fetched(one), 2 Offset(one), 3 RecordsDeleted(one), 4 TransactionEnded(one),
+        18 Waiting(one), 19 Cancelled(one); _ => NO_LAYOUT
     }
     TopicKey { 0 Name(one), 1 Id(one) }
     Enrolment { 0 Explicit, 1 Implicit }
@@ -204,7 +209,9 @@ enums! {
         0 Partition(one), 1 OutOfRange { offset, log_start, log_end }, 2 OffsetNotAvailable, 3 Damaged { offset };
         Self::Referred(_) => NO_LAYOUT
     }
-    DeleteRecordsError { 0 Read(one), 1 Policy, 2 InternalTopic }
+    DeleteRecordsError { 0 Read(one), 1 Policy, 2 InternalTopic, 3 Waiting(one) }
+    DelayWish { 0 List(one), 1 Cancel(one) }
+    DelayError { 0 Partition(one), 1 NotWaiting(one), 2 TooLate(one), 3 TooManyCancelled(one), 4 Stalled(one) }
     GroupError {
         0 Loading, 1 NotCoordinator, 2 NotAvailable, 3 InvalidGroupId, 4 NotFound, 5 UnknownMember, 6 MemberIdRequired,
         7 IllegalGeneration, 8 RebalanceInProgress, 9 InconsistentProtocol, 10 InvalidSessionTimeout, 11 Full,

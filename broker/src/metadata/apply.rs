@@ -413,6 +413,7 @@ impl Step {
             .ok_or(MetadataError::UnknownTopic)?;
         let base = |key: &str| change::list_base(&self.image, key);
         let mut configs = change::changed(&topic.configs, wanted, base)?;
+        super::headers::keep_mark(topic, &mut configs);
         // Replacing all configs must neither open a mirrored topic for writers nor forget a chosen factor.
         for key in [mirrors::MARK, FACTOR_MARK] {
             if let Some(mark) = topic.configs.get(key) {

@@ -17,7 +17,7 @@ use super::configs::check::{boolean, elements, trimmed};
 use super::configs::value::Lookup;
 use super::configs::{KeyDef, topic_keys};
 use super::image::ConfigMap;
-use super::{Image, TopicState};
+use super::{Image, TopicState, headers};
 use crate::config::BrokerConfig;
 
 /// Smallest segment, bytes: below it headers and padding outweigh the data.
@@ -51,6 +51,10 @@ pub struct TopicSettings {
     pub min_insync_replicas: u32,
     /// `compression.type` and its level; `None` for `producer`.
     pub packing: Option<Packing>,
+    /// `rapidmq.headers.enable`.
+    pub acts_on_headers: bool,
+    /// `rapidmq.delay.max.ms`.
+    pub delay_max_ms: u64,
     /// The settings for the store.
     pub log: LogConfig,
 }
@@ -65,7 +69,9 @@ impl TopicSettings {
         };
         let policies = values.text("cleanup.policy");
         let is_deleting = elements(&policies).any(|policy| policy == "delete");
-        let is_compacted = elements(&policies).any(|policy| policy == "compact");
+        // A broker's default must not compact away the marks of delayed records.
+        let is_compacted =
+            elements(&policies).any(|policy| policy == "compact") && !topic.has_acted_on_headers();
         let timestamp_type = match values.text("message.timestamp.type").as_str() {
             "LogAppendTime" => TimestampType::LogAppendTime,
             _ => TimestampType::CreateTime,
@@ -79,6 +85,8 @@ impl TopicSettings {
             is_deleting,
             min_insync_replicas: values.u32("min.insync.replicas"),
             packing: values.packing(),
+            acts_on_headers: headers::is_on(&topic.configs),
+            delay_max_ms: values.u64("rapidmq.delay.max.ms"),
             log: LogConfig {
                 is_delete_policy: is_deleting,
                 compaction: (is_compacted && is_enabled(image, config, "log.cleaner.enable"))

@@ -77,6 +77,8 @@ pub struct Judged {
     pub latest: i64,
     /// Whether the header was correct.
     pub header: HeaderFound,
+    /// Whether a record that was looked at has a header with an instruction.
+    pub has_instructions: bool,
 }
 
 /// Smallest and largest timestamp of a batch, ms; -1 where there is none.
@@ -84,6 +86,8 @@ pub struct Judged {
 struct TimeSpan {
     earliest: i64,
     latest: i64,
+    /// See [`Judged::has_instructions`].
+    has_instructions: bool,
 }
 
 impl TimeSpan {
@@ -93,6 +97,7 @@ impl TimeSpan {
         Self {
             earliest: info.base_timestamp,
             latest: info.max_timestamp.max(info.base_timestamp),
+            has_instructions: false,
         }
     }
 }
@@ -151,6 +156,7 @@ impl AppendRules {
         }
         Ok(Judged {
             latest: found.unwrap_or(claimed).latest,
+            has_instructions: found.unwrap_or(claimed).has_instructions,
             header: match found {
                 Some(_) if info.compression == Compression::None => HeaderFound::Believed,
                 Some(found) if found.latest == info.max_timestamp => HeaderFound::Right,
@@ -251,6 +257,7 @@ impl AppendRules {
         Ok(TimeSpan {
             earliest: found.min_timestamp,
             latest: found.max_timestamp,
+            has_instructions: found.has_instructions,
         })
     }
     /// As [`Self::walk`], for a batch whose header claims a time that the topic does not accept.

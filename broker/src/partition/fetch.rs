@@ -33,9 +33,12 @@ pub fn try_fetch(partition: &Partition, store: &mut Store, now: Now, fetch: &Fet
     if let Err(error) = partition.check_epoch(fetch.leader_epoch) {
         return FetchStep::Done(Err(error.into()));
     }
-    match partition.visible(store) {
-        Some(bounds) => try_read((partition.log, bounds), store, now, fetch),
-        None => FetchStep::Done(Err(LOG_GONE.into())),
+    let Some(bounds) = partition.visible(store) else {
+        return FetchStep::Done(Err(LOG_GONE.into()));
+    };
+    match &partition.hidden {
+        None => try_read((partition.log, bounds), store, now, fetch),
+        Some(hidden) => hidden.try_read((partition.log, bounds), store, now, fetch),
     }
 }
 

@@ -142,6 +142,7 @@ pub(super) fn failures(reply: &Reply) -> Vec<Option<String>> {
         Reply::Cluster(ClusterReply::DutySet(result)) => vec![why(result)],
         Reply::Acl(AclReply::Deleted(each)) => each.iter().map(why).collect(),
         Reply::Partition(PartitionReply::RecordsDeleted(result)) => vec![why(result)],
+        Reply::Partition(PartitionReply::Cancelled(result)) => vec![why(result)],
         Reply::Partition(PartitionReply::TransactionEnded(result)) => vec![why(result)],
         Reply::Login(LoginReply::Tokens(result)) => vec![why(result)],
         Reply::Cluster(ClusterReply::LevelRaised(result)) => vec![why(result)],

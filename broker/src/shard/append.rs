@@ -185,7 +185,8 @@ impl Shard {
             candidate.info = BatchInfo::parse_header(&candidate.batch)?;
         }
         let examined = candidate.examined();
-        let Judged { latest, header } = partition.rules.check(examined, now.wall)?;
+        let judged = partition.rules.check(examined, now.wall)?;
+        let header = judged.header;
         let has_room = || candidate.acks == Acks::None || partition.waiters.has_room_for_append();
         if self.store.is_overfull() || !has_room() {
             self.note_refusal(now, &candidate.info);
@@ -211,16 +212,11 @@ impl Shard {
         {
             (candidate.batch, candidate.info) = repacked;
         }
-        let mut log_append_time = None;
-        if partition.rules.time == TimeRule::LogAppendTime {
-            let stamp = now.wall.as_millis();
-            stamp_log_append_time(&mut candidate.batch, stamp);
-            candidate.info = BatchInfo::parse_header(&candidate.batch)?;
-            log_append_time = Some(stamp);
-        } else if latest != candidate.info.max_timestamp {
-            // Retention and lookups go by the header.
-            stamp_max_timestamp(&mut candidate.batch, latest);
-            candidate.info = BatchInfo::parse_header(&candidate.batch)?;
+        let log_append_time = candidate.stamp_time(now, partition.rules.time, judged)?;
+        if judged.has_instructions {
+            let topic = (&self.store, &*self.image, partition.tp.topic);
+            let (batch, info) = (&mut candidate.batch, &mut candidate.info);
+            self.delays.admit(topic, (now, log), batch, info)?;
         }
         let Candidate { batch, info, .. } = candidate;
         debug_assert!(!info.is_control, "clients write no markers");
@@ -394,6 +390,26 @@ impl Shard {
 }
 
 impl Candidate {
+    /// Gives the header the time that the topic or the records ask for. Returns the log-append time, if there is one.
+    fn stamp_time(
+        &mut self,
+        now: Now,
+        rule: TimeRule,
+        judged: Judged,
+    ) -> Result<Option<i64>, AppendError> {
+        if rule == TimeRule::LogAppendTime {
+            stamp_log_append_time(&mut self.batch, now.wall.as_millis());
+            self.info = BatchInfo::parse_header(&self.batch)?;
+            return Ok(Some(now.wall.as_millis()));
+        }
+        if judged.latest != self.info.max_timestamp {
+            // Retention and lookups go by the header.
+            stamp_max_timestamp(&mut self.batch, judged.latest);
+            self.info = BatchInfo::parse_header(&self.batch)?;
+        }
+        Ok(None)
+    }
+
     fn examined(&self) -> Examined<'_> {
         Examined {
             batch: &self.batch,

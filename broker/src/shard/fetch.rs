@@ -167,6 +167,9 @@ impl Shard {
     /// Queues the fetches that wait for a higher watermark.
     pub(super) fn wake_readers(&mut self, log: LogId) {
         self.queue_fetches(log, |need| need == FetchNeed::Data);
+        if self.delays.is_used() {
+            self.wake_delays(log);
+        }
     }
 
     /// Queues every fetch: its range or epoch may not be right any more.
@@ -179,6 +182,7 @@ impl Shard {
         self.queue_fetches(log, |need| need == FetchNeed::Device);
         self.queue_lookups(log);
         self.resume_streams(log);
+        self.wake_delays(log);
         self.groups.handle_readable(log);
         self.transactions.handle_readable(log);
     }

@@ -184,6 +184,9 @@ impl Shard {
         }
         let (before, bounds) =
             lookup::deletion_target(partition, &self.store, wanted.before, deleter)?;
+        if before > bounds.log_start {
+            self.delays.check_deletion(log, before)?;
+        }
         if before <= bounds.log_start
             && !partition.waiters.has_deletion()
             && partition.replicated.is_none()

@@ -17,7 +17,8 @@ use storage::LogId;
 
 use super::{Due, Shard};
 use crate::metadata::PartitionState;
-use crate::partition::fetch::{FetchStep, is_in_log, try_read};
+use crate::partition::fetch::{FetchStep, is_in_log};
+use crate::partition::hidden::HiddenRun;
 use crate::partition::{Visible, Watermark};
 use crate::peer::LinkId;
 use crate::peer::channel::Stream;
@@ -70,7 +71,8 @@ impl Shard {
                 return FetchStep::Done(Err(self.way_back(tp, fetch)));
             }
             (Some(bounds), _) if is_in_log((log, &bounds), &self.store, fetch) => {
-                Some(try_read((log, bounds), &mut self.store, now, fetch))
+                // A parked batch may arrive before the metadata that allows it, so a follower always looks.
+                Some(HiddenRun::default().try_read((log, bounds), &mut self.store, now, fetch))
             }
             (Some(_) | None, _) => None,
         };

@@ -11,13 +11,14 @@ use std::sync::Arc;
 
 use api::audit::AUDIT_TOPIC;
 use api::error::PartitionError;
-use model::batch::KeyRule;
+use model::batch::{Compression, KeyRule};
 use model::ids::{PartitionId, TopicId, TopicPartition};
 use model::time::Now;
 use storage::{Durability, LogConfig, LogId};
 
 use super::Shard;
 use super::directory::whole;
+use crate::delay;
 use crate::metadata::settings::compaction_rate;
 use crate::metadata::{
     Change, Image, PartitionState, TimestampType, TopicSettings, TopicState, shard_of,
@@ -31,6 +32,7 @@ pub(super) struct Policies {
     pub(super) is_delete_policy: bool,
     pub(super) is_internal: bool,
     pub(super) is_mirrored: bool,
+    pub(super) delays: Option<delay::Policy>,
     pub(super) log: LogConfig,
 }
 
@@ -246,7 +248,7 @@ impl Shard {
             } else {
                 KeyRule::Optional
             },
-            depth: if broker.validate_compressed {
+            depth: if broker.validate_compressed || settings.acts_on_headers {
                 Depth::All
             } else {
                 Depth::Uncompressed
@@ -254,6 +256,7 @@ impl Shard {
             packing: settings.packing,
             schemas: api::schema::Rule::of(|key| topic.configs.get(key).map(String::as_str)),
         };
+        let delays = delay_policy(topic, &settings);
         let mut log = settings.log;
         let mut is_delete_policy = settings.is_deleting;
         if topic.is_internal {
@@ -271,7 +274,7 @@ impl Shard {
             log.retention_ms = broker.audit.retention_ms;
             log.compaction = None;
         }
-        log.is_start_offered = self.image.side_topic(topic.id).is_some();
+        log.is_start_offered = self.image.side_topic(topic.id).is_some() || delays.is_some();
         let is_mirrored = topic.mirror().is_some();
         if is_mirrored {
             // A promotion counts on durable records.
@@ -282,6 +285,7 @@ impl Shard {
             is_internal: topic.is_internal,
             is_mirrored,
             is_delete_policy,
+            delays,
             log,
         }
     }
@@ -309,6 +313,17 @@ impl Shard {
             "no partition of a deleted topic is served"
         );
     }
+}
+
+/// `None` if no record has ever been allowed to wait in the topic.
+fn delay_policy(topic: &TopicState, settings: &TopicSettings) -> Option<delay::Policy> {
+    (topic.has_acted_on_headers() && !topic.is_internal).then(|| delay::Policy {
+        is_enabled: settings.acts_on_headers,
+        delay_max_ms: clamped(settings.delay_max_ms),
+        batch_bytes_max: settings.max_message_bytes as usize,
+        compression: settings.packing.map_or(Compression::None, |one| one.codec),
+        is_log_append_time: settings.timestamp_type == TimestampType::LogAppendTime,
+    })
 }
 
 /// A time span; a value beyond `i64` means unlimited.

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use api::delay::DelayError;
 use api::error::{
     AppendError, Class, DeleteRecordsError, GroupError, MetadataError, PartitionError, ReadError,
     TransactionError,
@@ -285,7 +286,7 @@ const fn is_append(command: &Command) -> bool {
 
 /// Whether a reply says that the leadership has ended or has only just begun.
 fn is_leaderless(reply: &Reply) -> bool {
-    use PartitionReply::{Appended, Fetched, Offset, RecordsDeleted};
+    use PartitionReply::{Appended, Cancelled, Fetched, Offset, RecordsDeleted, Waiting};
     // A coordinator reports a lack of replicas as a storage error.
     let is_moving = |error: &GroupError| {
         matches!(
@@ -294,9 +295,11 @@ fn is_leaderless(reply: &Reply) -> bool {
         )
     };
     match reply {
-        Reply::Partition(Appended(Err(AppendError::Partition(error)))) => {
-            error.class() == Class::Refresh
-        }
+        Reply::Partition(
+            Appended(Err(AppendError::Partition(error)))
+            | Waiting(Err(DelayError::Partition(error)))
+            | Cancelled(Err(DelayError::Partition(error))),
+        ) => error.class() == Class::Refresh,
         Reply::Partition(
             Fetched(Err(error))
             | Offset(Err(error))

@@ -49,7 +49,7 @@ pub(super) struct Holding {
 }
 
 impl Shard {
-    /// Retention would move the start of a log with a side log to `offered`.
+    /// Retention would move the start of a log with a side log or with delayed records to `offered`.
     #[cold]
     pub(super) fn handle_start_offered(
         &mut self,
@@ -58,6 +58,13 @@ impl Shard {
         offered: Offset,
     ) -> Option<()> {
         let tp = self.directory.get(log)?.tp;
+        // A record that waits has been delivered to nobody, so not even a full disk takes it.
+        let most = self.delays.hold(log);
+        let offered = offered.min(most);
+        if self.image.side_topic(tp.topic).is_none() {
+            self.store.retain_from(log, offered);
+            return Some(());
+        }
         let topic = self.image.topic(tp.topic)?;
         if self.holding.forget_at <= now.instant {
             self.holding.drained.clear();
@@ -83,7 +90,7 @@ impl Shard {
                 self.outputs.push_back(Output::Peer(notice));
             }
         }
-        self.store.retain_from(log, start);
+        self.store.retain_from(log, start.min(most));
         Some(())
     }
 }

@@ -19,6 +19,7 @@ use storage::{Durability, LogConfig, LogId, Store};
 use super::reconcile::Policies;
 use super::{Due, Phase, Shard};
 use crate::metadata::PartitionState;
+use crate::partition::hidden::HiddenRun;
 use crate::partition::replicated::Replicated;
 use crate::partition::{AppendTarget, Partition, Waiters, Watermark};
 use crate::peer::leader::Leader;
@@ -221,6 +222,7 @@ impl Shard {
             is_delete_policy: policies.is_delete_policy,
             is_internal: policies.is_internal,
             is_mirrored: policies.is_mirrored,
+            hidden: policies.delays.map(|_| HiddenRun::default()),
             leader_epoch: record.leader_epoch,
             epoch_start,
             watermark,
@@ -229,6 +231,7 @@ impl Shard {
             traffic: Traffic::default(),
         });
         self.meters.partitions.set_size(self.directory.len());
+        self.sync_delays(log, policies);
         self.apply_record(log, record);
         self.leadership_began(now, tp, log);
         if watermark.high() >= epoch_start {
@@ -263,6 +266,7 @@ impl Shard {
             }
             self.wake_all_readers(log);
         }
+        self.sync_delays(log, policies);
         self.apply_record(log, record);
         self.retry_subscriptions(now, Some(tp));
         self.advance_leader(now, log);
@@ -298,6 +302,7 @@ impl Shard {
         };
         self.meters.partitions.set_size(self.directory.len());
         self.leadership_ended(now, partition.tp);
+        self.end_delays(log, error);
         self.fail_waiters(now, &mut partition.waiters, error);
         if let Some(mut replicated) = partition.replicated {
             self.relieve(now, (partition.tp, log), &replicated);

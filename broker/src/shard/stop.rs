@@ -59,6 +59,7 @@ impl Shard {
         );
         for log in self.directory.logs() {
             self.finish_readers(log);
+            self.end_delays(log, &PartitionError::NotLeader);
         }
         self.stop_links(now);
         self.end_calls();

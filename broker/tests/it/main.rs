@@ -20,6 +20,8 @@ mod ask;
 #[cfg(test)]
 mod crash;
 #[cfg(test)]
+mod delays;
+#[cfg(test)]
 mod disk;
 #[cfg(test)]
 mod failover;

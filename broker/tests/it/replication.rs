@@ -5,6 +5,7 @@
 //! Invariants: node 0 leads first.
 //! Source: docs/design/replication.md#what-clients-see.
 
+mod delays;
 mod healing;
 mod moves;
 mod near;

@@ -421,3 +421,28 @@ fn a_queue_of_committed_records_waits_for_open_transactions_and_passes_aborted_o
     end(&mut rig, producer, Wanted::Commit).unwrap();
     assert_eq!(rig.take("a", 9), [(1, 1, 1), (3, 3, 1)]);
 }
+
+#[test]
+fn a_delayed_record_is_published_only_if_its_transaction_commits() {
+    let mut rig = rig();
+    rig.alter("t", crate::delays::ON.0, "true");
+    let mut producer = begin(&mut rig);
+    for (key, wanted) in [("aborted", Wanted::Abort), ("kept", Wanted::Commit)] {
+        let writer = BatchProducer {
+            id: producer.id,
+            epoch: producer.epoch,
+            base_sequence: Some(BatchSequence::new(0)),
+        };
+        let builder = BatchBuilder::new(0).producer(writer).transactional();
+        let batch = crate::delays::with_headers(builder, &[(key, "rmq-delay=1s")]);
+        let append = Append {
+            transaction: Some(Arc::new(membership())),
+            ..append("t", batch)
+        };
+        rig.send(PartitionCommand::Append(append).into());
+        rig.pass(Duration::from_secs(2));
+        assert_eq!(rig.consume(), [""; 0]);
+        producer = end(&mut rig, producer, wanted).unwrap();
+    }
+    assert_eq!(rig.consume(), ["kept@4"]);
+}

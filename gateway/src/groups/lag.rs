@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use api::metadata::TopicKey;
 use api::partition::{Fetch, Isolation};
 use api::{PartitionCommand, PartitionReply, Reply, SurveyCommand, SurveyReply};
-use model::batch::{BatchInfo, Batches};
+use model::batch::{BatchInfo, Batches, Stage};
 use model::ids::TopicPartition;
 use model::limits::guest::SURVEY_ROWS_MAX;
 use model::limits::http::PLACES_MAX;
@@ -160,7 +160,7 @@ async fn first_unread(cores: &Cores, (partition, mut offset): Place) -> Option<U
             return None;
         };
         let (info, _) = Batches::new(fetched.records.first()?).next()?.ok()?;
-        if !info.is_control {
+        if !info.is_control && info.stage != Stage::Note {
             return time_of(&info, offset).map(Unread::Since);
         }
         offset = info.end_offset();

@@ -7,6 +7,7 @@
 //! Source: docs/design/kafka.md#indexes, docs/design/kafka.md#offset-lookup.
 
 use bytes::Bytes;
+use model::batch::parked::is_hidden;
 use model::batch::{BatchInfo, Records};
 use model::offset::Offset;
 
@@ -280,7 +281,9 @@ impl Reader {
         let mut largest: Option<(Offset, i64)> = None;
         for record in records.map_while(Result::ok) {
             let (offset, timestamp) = (record.offset(info), record.timestamp(info));
-            if !is_inside(offset) {
+            // The largest timestamp of a header stands even if its records are hidden.
+            let is_skipped = wanted.trust == Trust::Records && is_hidden(&record, info);
+            if !is_inside(offset) || is_skipped {
                 continue;
             }
             if timestamp >= wanted.timestamp {

@@ -176,6 +176,12 @@ impl Store {
             .map_or(Offset::ZERO, |log| log.compacted_upto())
     }
 
+    /// The wall clock that retention goes by, ms since 1970. It ignores a sudden jump forward for an hour.
+    #[must_use]
+    pub fn trusted_wall_ms(&self, now: Now) -> i64 {
+        self.retention.wall_ms(now)
+    }
+
     /// The meters of this store.
     #[must_use]
     pub fn meters(&self) -> Arc<StoreMeters> {

@@ -105,12 +105,15 @@ pub const KEYS: &[KeyDef] = &[
         .defaults_from(&[Synonym::same("min.insync.replicas")]),
     KeyDef::topic("preallocate", Boolean, "false", "Whether segment files are preallocated. Without effect: they always are.").stored()
         .defaults_from(&[Synonym::same("log.preallocate")]),
+    KeyDef::topic("rapidmq.delay.max.ms", Long, "604800000", "Longest time that a record may ask to wait with rmq-delay or rmq-deliver-at, milliseconds. Retention keeps the log from the oldest waiting record on.")
+        .checked(Check::Range(0, model::limits::delay::DELAY_MS_MAX)),
     KeyDef::topic("rapidmq.durability", String, "disk", "When a record counts as stored: disk acknowledges after the data is on the device, memory once it is in memory and writes it within rapidmq.flush.interval.ms. A crash loses what memory had not written.")
         .checked(Check::OneOf(&["disk", "memory"]))
         .defaults_from(&[Synonym::same("rapidmq.durability")]),
     KeyDef::topic("rapidmq.flush.interval.ms", Int, "10", "Age at which memory-durable data is written to the device, milliseconds.")
         .checked(Check::Range(*FLUSH_INTERVAL_MS.start() as i64, *FLUSH_INTERVAL_MS.end() as i64))
         .defaults_from(&[Synonym::same("rapidmq.flush.interval.ms")]),
+    KeyDef::topic("rapidmq.headers.enable", Boolean, "false", "Whether the topic acts on the record headers rmq-delay, rmq-deliver-at, rmq-schedule, rmq-ttl and rmq-expire-at. Every batch is then inspected, also a compressed one. A topic that has ever had this cannot be compacted."),
     KeyDef::topic("rapidmq.queue.retention", String, "time", "What retention does with records of queues: time may remove unfinished ones, hold keeps what any queue has not finished, and drain also removes what all queues have finished, even if a consumer group has not read it. Nothing is held once the disk is 90 % full.")
         .checked(Check::OneOf(&["time", "hold", "drain"])),
     KeyDef::topic("rapidmq.schema.key", String, "none", "Check of keys at produce: id demands the id of a registered schema, and full also that the key matches it. Null keys pass.")

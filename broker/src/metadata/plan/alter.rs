@@ -20,7 +20,7 @@ use super::super::configs::{
 };
 use super::super::image::{ConfigMap, NOTHING};
 use super::super::strength::MIN_ISR_KEY;
-use super::super::{Image, view};
+use super::super::{Image, headers, view};
 use crate::config::BrokerConfig;
 
 /// Checks every change of a request; each gives the change to propose or why not.
@@ -141,7 +141,8 @@ fn plan_topic(
         }
     }
     let base = |key: &str| change::list_base(lookup.image, key);
-    let after = change::changed(&topic.configs, &planned, base)?;
+    let mut after = change::changed(&topic.configs, &planned, base)?;
+    headers::keep_mark(topic, &mut after);
     for (key, value) in &after {
         if let Some(def) = topic_key(key) {
             def.check_value(value)?;
@@ -334,7 +335,7 @@ pub(super) fn check_together(lookup: Lookup<'_>, after: &ConfigMap) -> Result<()
         let what = "min.compaction.lag.ms is larger than max.compaction.lag.ms".to_owned();
         return Err(MetadataError::InvalidConfig(what));
     }
-    Ok(())
+    headers::check_policy(lookup, after)
 }
 
 /// The error for a key that no topic has.

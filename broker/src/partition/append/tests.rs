@@ -125,24 +125,53 @@ fn the_time_of_records_is_found_whatever_their_header_claims() {
         let latest = NOW;
         let plain = judge_claim(Scrutiny::Header, (times, Compression::None), claimed);
         let header = HeaderFound::Believed;
-        assert_eq!(plain, Ok(Judged { latest, header }), "plain {claimed}");
+        assert_eq!(
+            plain,
+            Ok(Judged {
+                latest,
+                header,
+                has_instructions: false
+            }),
+            "plain {claimed}"
+        );
         for compression in [Compression::Gzip, Compression::Zstd] {
             let looked = judge_claim(LOOK, (times, compression), claimed);
             let header = HeaderFound::Corrected;
-            assert_eq!(looked, Ok(Judged { latest, header }), "{claimed}");
+            assert_eq!(
+                looked,
+                Ok(Judged {
+                    latest,
+                    header,
+                    has_instructions: false
+                }),
+                "{claimed}"
+            );
         }
     }
     let header = HeaderFound::Right;
     let latest = NOW;
     let looked = judge_claim(LOOK, (times, Compression::Lz4), NOW);
-    assert_eq!(looked, Ok(Judged { latest, header }));
+    assert_eq!(
+        looked,
+        Ok(Judged {
+            latest,
+            header,
+            has_instructions: false
+        })
+    );
 }
 
 #[test]
 fn a_believed_header_refuses_nothing_and_is_no_older_than_its_first_record() {
     let times = &[NOW - 1, NOW][..];
     let believe = |claimed| judge_claim(Scrutiny::Header, (times, Compression::Lz4), claimed);
-    let judged = |latest, header| Ok(Judged { latest, header });
+    let judged = |latest, header| {
+        Ok(Judged {
+            latest,
+            header,
+            has_instructions: false,
+        })
+    };
     assert_eq!(believe(NOW), judged(NOW, HeaderFound::Believed));
     assert_eq!(believe(-1), judged(NOW - 1, HeaderFound::Believed));
     assert_eq!(
@@ -171,7 +200,14 @@ fn a_look_that_nothing_demands_ends_where_it_would_take_long() {
         };
         let judged = rules().check(examined, Timestamp::from_millis(NOW));
         let latest = NOW;
-        assert_eq!(judged, Ok(Judged { latest, header }));
+        assert_eq!(
+            judged,
+            Ok(Judged {
+                latest,
+                header,
+                has_instructions: false
+            })
+        );
     }
 }
 

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 
 use api::access::Operation::{Alter, Delete, Describe, IdempotentWrite, Read, Write};
 use api::access::Resource::{Cluster, Group, Topic, TransactionalId};
+use api::delay::{DelayCommand, DelayWish};
 use api::error::PartitionError;
 use api::metadata::TopicKey;
 use api::partition::{Append, EndTransaction};
@@ -46,6 +47,7 @@ pub(super) fn partition(judge: &mut Judge<'_>, command: &PartitionCommand) -> Ru
             judge.require_change(Delete, Topic(name(judge, &deletion.topic)?), detail)?;
             Ok(Review::None)
         }
+        PartitionCommand::Delay(command) => delay(judge, command),
         PartitionCommand::EndTransaction(end) => end_transaction(judge, end),
         PartitionCommand::Place(_) | PartitionCommand::Trim(_) => broker_only(judge),
     }
@@ -93,6 +95,17 @@ fn append(judge: &mut Judge<'_>, append: &Append) -> Ruling {
         return Err(judge.deny(Write, TransactionalId(""), rule).into());
     }
     needs(judge, Write, Topic(name(judge, &append.topic)?))
+}
+
+/// A list shows keys and values. A cancellation removes an acknowledged record.
+fn delay(judge: &mut Judge<'_>, command: &DelayCommand) -> Ruling {
+    let topic = Topic(name(judge, &command.topic)?);
+    let DelayWish::Cancel(offset) = command.wish else {
+        return needs(judge, Read, topic);
+    };
+    let detail = format!("delayed record {offset} of partition {}", command.partition);
+    judge.require_change(Delete, topic, detail)?;
+    Ok(Review::None)
 }
 
 /// An operator may abort a hanging transaction. Only a coordinator commits one.

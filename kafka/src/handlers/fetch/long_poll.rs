@@ -12,6 +12,7 @@ use api::error::{PartitionError, ReadError};
 use api::partition::{Fetch, Fetched, Isolation, Rack, Records};
 use api::{PartitionCommand, PartitionReply, Reply, SessionError};
 use bytes::Bytes;
+use model::batch::{BatchInfo, Stage};
 use model::limits::BATCH_BYTES_DEFAULT;
 use model::offset::{LeaderEpoch, Offset};
 use model::time::Instant;
@@ -262,13 +263,16 @@ impl LongPoll {
             Ok(mut fetched) => {
                 self.is_urgent |= fetched.diverging.is_some();
                 let mut records = std::mem::take(&mut fetched.records);
-                let bytes: usize = records.iter().map(Bytes::len).sum();
+                let mut bytes: usize = records.iter().map(Bytes::len).sum();
                 // `retain` costs time even when it removes nothing.
                 if records.iter().any(Bytes::is_empty) {
                     records.retain(|chunk| !chunk.is_empty());
                 }
                 if part.records.is_empty() {
                     part.records = records;
+                } else if is_carrier(&records) {
+                    // Its record repeats an offset of this answer, and not every client would discard it.
+                    bytes = 0;
                 } else {
                     part.records.append(&mut records);
                 }
@@ -418,6 +422,11 @@ impl Gather for LongPoll {
     }
 }
 
+fn is_carrier(records: &Records) -> bool {
+    let first = records.first().map(|first| BatchInfo::parse_header(first));
+    matches!(first, Some(Ok(info)) if info.stage == Stage::Note)
+}
+
 fn out_of_range() -> ReadError {
     ReadError::OutOfRange {
         offset: Offset::ZERO,
@@ -435,7 +444,7 @@ fn next_offset(part: &Progress) -> Option<Offset> {
     let mut rest: &[u8] = last;
     let mut next = None;
     while let Some(bytes) = model::batch::view::batch_len(rest) {
-        let info = model::batch::BatchInfo::parse_header(rest).ok()?;
+        let info = BatchInfo::parse_header(rest).ok()?;
         next = info.last_offset().checked_add(1);
         rest = rest.get(bytes..)?;
     }
