@@ -18,6 +18,7 @@ mod cluster;
 mod configuration;
 pub(crate) mod consume;
 pub(crate) mod context;
+mod delay;
 mod dlq;
 pub(crate) mod doctor;
 pub(crate) mod explore;
@@ -107,6 +108,9 @@ enum Verb {
     /// List, describe and abort transactions.
     #[command(subcommand)]
     Txn(txn::Verb),
+    /// List and cancel delayed records and schedules.
+    #[command(subcommand)]
+    Delay(delay::Verb),
     /// Move topics here from a Kafka cluster, at their own offsets.
     #[command(subcommand)]
     Mirror(mirror::Verb),
@@ -215,6 +219,7 @@ fn carry_out(cli: &Cli) -> Result<(), Failure> {
         Verb::Queue(verb) => queue::run(verb),
         Verb::Dlq(verb) => dlq::run(verb),
         Verb::Txn(verb) => txn::run(verb),
+        Verb::Delay(verb) => delay::run(verb),
         Verb::Mirror(verb) => mirror::run(verb),
         Verb::Quota(verb) => quota::run(verb),
         Verb::Bench(verb) => bench::run(verb),

@@ -24,6 +24,7 @@ mod connection;
 mod console;
 mod cores;
 mod deadletters;
+mod delayed;
 mod desk;
 mod doctor;
 mod either;

@@ -1,4 +1,4 @@
-// One topic: messages, partitions, consumers, configuration.
+// One topic: messages, delayed records, partitions, consumers, configuration.
 import { useQueryClient } from '@tanstack/react-query'
 import { Link, useNavigate, useParams } from '@tanstack/react-router'
 import { useState } from 'react'
@@ -15,11 +15,12 @@ import { Amount, Answered, Command, Locked, Plan, Refusal } from '../parts/said'
 import { Settings } from '../parts/Settings'
 import { Table } from '../parts/Table'
 import { GroupsTable } from './Groups'
+import { Delayed } from './topic/Delayed'
 import { Messages } from './topic/Messages'
 import { quoted } from './topic/values'
 import { Write } from './topic/Write'
 
-const tabs = { messages: 'Messages', partitions: 'Partitions', consumers: 'Consumers', configuration: 'Configuration' }
+const tabs = { messages: 'Messages', delayed: 'Delayed', partitions: 'Partitions', consumers: 'Consumers', configuration: 'Configuration' }
 
 export function Topic() {
   const { t } = useTranslation()
@@ -56,6 +57,7 @@ export function Topic() {
         ))}
       </nav>
       {row && tab === 'messages' && (locked('READ') || <Messages key={name} topic={row} turn={turn} onWrite={write} />)}
+      {row && tab === 'delayed' && (locked('READ') || <Delayed key={name} name={name} may={may} />)}
       {tab === 'partitions' && <Partitions may={may} path={path} name={name} />}
       {tab === 'consumers' && <GroupsTable topic={name} />}
       {tab === 'configuration' && (locked('DESCRIBE_CONFIGS') ||

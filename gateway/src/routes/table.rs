@@ -16,6 +16,7 @@ use crate::access::{Needs, On};
 use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::deadletters::{self, replay};
+use crate::delayed;
 use crate::mirrors::requests as mirrors;
 use crate::queues::{self, changing, settling, taking};
 use crate::replication::{self, elections, levels, moves, stop};
@@ -189,6 +190,8 @@ pub(super) const ROUTES: &[Route] = &[
     route!(GET "/v1/dead-letters/{}" READ_TOPIC deadletters::READ, deadletters::read),
     route!(POST "/v1/dead-letters/{}/replay" READ_TOPIC deadletters::CHANGE, replay::replay),
     route!(POST "/v1/dead-letters/{}/purge" READ_TOPIC deadletters::CHANGE, deadletters::purge),
+    route!(GET "/v1/delayed/{}" READ_TOPIC delayed::LIST, delayed::list),
+    route!(DELETE "/v1/delayed/{}" PURGE_TOPIC delayed::CANCEL, delayed::cancel),
     route!(GET "/v1/mirrors" ALTER_CLUSTER &[], now mirrors::list),
     route!(POST "/v1/mirrors" ALTER_CLUSTER &[], mirrors::create, "CREATE_MIRROR"),
     route!(GET "/v1/mirrors/{}" ALTER_CLUSTER &[], now mirrors::describe),
