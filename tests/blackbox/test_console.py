@@ -21,6 +21,7 @@ PAGES = {
     "topics": "/topics",
     "messages": "/topics/orders",
     "record": "/topics/orders?record=0:1",
+    "delayed-none": "/topics/orders?tab=delayed",
     "partitions": "/topics/orders?tab=partitions",
     "consumers": "/topics/orders?tab=consumers",
     "topic-configuration": "/topics/orders?tab=configuration",

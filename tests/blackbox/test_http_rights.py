@@ -114,6 +114,7 @@ def test_the_exact_right_is_enough_for_each_operation(admin):
         (["READ topic", "READ group"], "POST", "groups/exact/offsets", {"to": "start", "topics": ["exact"]}),
         (["DESCRIBE group"], "GET", "groups/exact", None),
         (["DELETE group"], "DELETE", "groups/exact", None),
+        (["READ topic"], "GET", "delayed/exact", None),
         (["DELETE topic"], "POST", "topics/exact/purge", {"before": "end", "after": "0"}),
         (["DELETE topic"], "DELETE", "topics/exact", None),
     ]
