@@ -4,7 +4,7 @@
 //! Never: keeps an entry per waiting record; stores anything outside the partition's own log.
 //! Invariants: the log alone says which records were published. The table of blocks may say too much, never too little. The
 //! hold rises only when every write that justifies it is committed.
-//! Source: docs/design/delays.md, ADR-0053.
+//! Source: docs/design/delays.md#passes, ADR-0053.
 
 pub mod arrival;
 mod blocks;
@@ -224,6 +224,11 @@ impl Timers {
     pub fn run(&mut self, turn: &mut Turn<'_>) -> Next {
         let before = turn.log.bounds();
         debug_assert!(before.stable <= before.committed, "stable is committed");
+        debug_assert!(
+            before.committed <= before.end,
+            "the watermark is in the log"
+        );
+        debug_assert!(turn.budget > 0, "a turn can read");
         self.outbox.settle(before.committed, &mut self.replies);
         let worked = self.outbox.flush(turn).and_then(|()| self.work(turn));
         let sent = self.outbox.flush(turn);
@@ -305,6 +310,10 @@ impl Timers {
                     Err(halt) => return self.pause(Step::Pass(pass), halt),
                 },
                 Step::Serve => {
+                    debug_assert!(
+                        !self.progress.is_running(),
+                        "requests are served between passes"
+                    );
                     self.is_loaded = true;
                     if let Err(halt) = self.outbox.flush(turn) {
                         return self.pause(Step::Serve, halt);
@@ -317,6 +326,7 @@ impl Timers {
     }
 
     fn pause(&mut self, step: Step, halt: Halt) -> Result<(), Halt> {
+        debug_assert!(matches!(self.step, Step::Rest), "one step is in hand");
         self.step = step;
         Err(halt)
     }
@@ -351,6 +361,11 @@ impl Timers {
 
     /// The first offset that a new leader would need, once everything that was written is committed.
     fn needed_from(&self) -> Offset {
+        debug_assert!(self.is_loaded, "a state that is half read holds everything");
+        debug_assert!(
+            self.checkpoints.pinned <= Some(self.scanned),
+            "a checkpoint lies behind the scan"
+        );
         let schedule = self.checkpoints.pinned.or_else(|| self.schedules.first());
         let needed = self.blocks.first().into_iter().chain(schedule);
         needed.fold(self.scanned, Offset::min)

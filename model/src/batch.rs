@@ -10,6 +10,7 @@ pub mod builder;
 pub mod codec;
 mod crc;
 pub mod deep;
+pub mod instructions;
 pub mod marker;
 pub mod parked;
 pub mod records;

@@ -9,7 +9,6 @@
 pub mod batch;
 pub mod fatal;
 pub mod ids;
-pub mod instructions;
 pub mod limits;
 pub mod map;
 pub mod meter;
@@ -21,3 +20,5 @@ pub mod text;
 pub mod time;
 mod transitions;
 pub mod wire;
+
+pub use batch::instructions;

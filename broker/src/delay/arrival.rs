@@ -85,6 +85,10 @@ impl Timers {
             self.schedules.promise(arrival.offset, room);
         }
         if is_parked {
+            debug_assert!(
+                now_ms >= arrival.wall_ms,
+                "a delay begins no earlier than its arrival"
+            );
             stamp_max_timestamp(batch, now_ms);
             stamp_stage(batch, Stage::Parked);
         }

@@ -31,6 +31,10 @@ impl Block {
 
     /// Adds one waiting record of a batch.
     pub(super) fn add(&mut self, batch: &BatchInfo, due_ms: i64) {
+        debug_assert!(
+            self.records == 0 || self.from <= batch.base_offset,
+            "a block is read forwards"
+        );
         *self = self.joined(Self {
             from: batch.base_offset,
             upto: batch.end_offset(),
@@ -120,6 +124,10 @@ impl Blocks {
     pub(super) fn replace(&mut self, index: usize, rest: Block) {
         if let Some(block) = self.all.get_mut(index) {
             debug_assert_eq!(block.joined(rest).from, block.from, "a block only shrinks");
+            debug_assert!(
+                rest.upto <= block.upto,
+                "a block does not grow into the next"
+            );
             *block = rest;
         }
     }
@@ -144,6 +152,10 @@ impl Blocks {
 
     /// Joins the closer half of all pairs, so that a block spans few batches in which nothing waits.
     fn join_neighbours(&mut self) {
+        debug_assert!(
+            self.all.iter().all(|one| one.records > 0),
+            "no pass runs during a scan"
+        );
         let joined = |pair: &[Block]| pair.iter().copied().fold(Block::EMPTY, Block::joined);
         let span = |block: Block| block.from.distance(block.upto);
         let mut spans: Vec<u64> = self.all.chunks(2).map(joined).map(span).collect();

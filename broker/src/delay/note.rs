@@ -137,6 +137,7 @@ impl Checkpoint {
 fn batch_of(value: &Writer) -> Option<BytesMut> {
     let mut builder = BatchBuilder::new(-1);
     builder.push(&NewRecord::value(-1, value.as_slice())).ok()?;
+    debug_assert!(builder.records() == 1, "a note takes one offset");
     let mut batch = builder.build();
     stamp_stage(&mut batch, Stage::Note);
     Some(batch)

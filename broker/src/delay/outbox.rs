@@ -40,6 +40,10 @@ pub(super) struct Outbox {
 
 impl Outbox {
     pub(super) fn push(&mut self, batch: BytesMut) {
+        debug_assert!(
+            model::batch::batch_len(&batch) == Some(batch.len()),
+            "a write is one batch"
+        );
         self.unsent.push_back(batch);
     }
 
@@ -65,6 +69,10 @@ impl Outbox {
         batch: &[u8],
         canceller: Option<Origin>,
     ) -> Result<(), Halt> {
+        debug_assert!(
+            canceller.is_none() || self.is_sent(),
+            "a cancellation overtakes no copy"
+        );
         if self.written_bytes >= UNCOMMITTED_BYTES_MAX {
             return Err(Halt::Waiting);
         }
@@ -87,6 +95,10 @@ impl Outbox {
     /// Forgets the committed batches, and answers their cancellations.
     pub(super) fn settle(&mut self, committed: Offset, replies: &mut Replies) {
         while let Some(written) = self.written.pop_front_if(|one| one.end <= committed) {
+            debug_assert!(
+                written.hold < written.end,
+                "a hold lies below the batch that lifts it"
+            );
             self.written_bytes -= written.bytes;
             let cancelled = |origin| (origin, PartitionReply::Cancelled(Ok(())));
             replies.extend(written.canceller.map(cancelled));

@@ -56,6 +56,10 @@ impl Timers {
             let upto = self.scanned.max(self.progress.finished.upto);
             self.progress.begin(Reach { time_ms, upto });
         }
+        debug_assert!(
+            self.outbox.is_sent(),
+            "a pass follows the copies of the last one"
+        );
         let reach = self.progress.running;
         let schedules = self.schedules.all().iter();
         let firing = schedules.filter(|(offset, entry)| reach.has(**offset, entry.due_ms));
@@ -76,6 +80,8 @@ impl Timers {
         self.close_batch(turn, pass);
         swept?;
         debug_assert!(pass.firing.is_empty(), "every schedule had its turn");
+        debug_assert!(pass.copies.is_empty(), "every copy is in a batch");
+        debug_assert!(pass.visit.is_none(), "no block is half read");
         self.progress.finish();
         self.blocks.settle();
         self.schedules.settle();
@@ -172,6 +178,7 @@ impl Timers {
         };
         let now_ms = self.clock.read(turn.instant, turn.wall_ms);
         let batch = batch_of(&pass.copies, &self.progress, &self.policy, now_ms);
+        debug_assert!(earliest <= now_ms, "no copy comes early");
         self.outbox.push(batch);
         let late = Duration::from_millis(now_ms.abs_diff(earliest));
         turn.meters.delayed_late.record(late);

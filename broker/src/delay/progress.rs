@@ -67,6 +67,14 @@ impl Progress {
     }
 
     pub(super) fn mark(&self) -> String {
+        debug_assert!(
+            self.finished.upto <= self.running.upto,
+            "a reader takes this mark"
+        );
+        debug_assert!(
+            self.next <= self.running.upto,
+            "a pass stays within its reach"
+        );
         let Self {
             finished,
             running,

@@ -101,6 +101,7 @@ impl Timers {
     }
 
     fn begin_list(&self, count: u32) -> Listing {
+        debug_assert!(self.is_loaded, "a list has all schedules");
         let mut listing = Listing {
             count: count.min(LISTED_MAX) as usize,
             unread: self.blocks.all().to_vec(),
@@ -181,6 +182,10 @@ impl Timers {
         if known.is_none() && self.cancelled.len() >= CANCELLED_MAX {
             return refused(DelayError::TooManyCancelled(CANCELLED_MAX));
         }
+        debug_assert!(
+            !self.progress.is_running(),
+            "no pass holds a copy of this record"
+        );
         let Some(batch) = note::cancellation(offset, due_ms) else {
             model::invariant!("a cancellation fits every batch");
         };

@@ -50,6 +50,7 @@ struct Window {
 
 impl Window {
     fn below(upto: Offset, width: u64) -> Self {
+        debug_assert!(width > 0, "a search moves");
         let from = Offset::new(upto.get().saturating_sub(width));
         Self {
             from,
@@ -166,6 +167,7 @@ impl Timers {
                 self.blocks.follow(info.len(), waiting);
                 self.checkpoints.bytes_since += info.len();
             }
+            debug_assert!(next <= upto, "the scan stays below the last stable offset");
             self.scanned = next;
         }
         self.schedules.redeem(self.scanned);
@@ -174,6 +176,10 @@ impl Timers {
 
     fn take_schedule(&mut self, record: &Record<'_>, batch: &BatchInfo, schedule: Schedule) {
         let offset = record.offset(batch);
+        debug_assert!(
+            self.schedules.all().keys().next_back() < Some(&offset),
+            "an older schedule never replaces a newer one"
+        );
         if record.value.is_none() || self.cancelled.contains_key(&offset) {
             return self.schedules.remove_key(record.key.unwrap_or_default());
         }

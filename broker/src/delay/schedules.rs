@@ -93,6 +93,10 @@ impl Schedules {
         self.remove(offset);
         let fired = progress.fired_until(offset);
         entry.due_ms = entry.schedule.next(entry.arrival_ms, fired);
+        debug_assert!(
+            entry.due_ms > fired || entry.due_ms == i64::MAX,
+            "no occurrence fires twice"
+        );
         self.earliest = Some(self.earliest().min(entry.due_ms));
         self.bytes += entry.bytes();
         self.keys.insert(entry.key(), offset);
@@ -120,6 +124,10 @@ impl Schedules {
 
     /// Finds the next due time at the end of a pass.
     pub(super) fn settle(&mut self) {
+        debug_assert!(
+            self.is_empty() == (self.bytes == 0),
+            "every byte belongs to a schedule"
+        );
         self.earliest = self.entries.values().map(|entry| entry.due_ms).min();
     }
 
@@ -134,6 +142,10 @@ impl Schedules {
     /// Keeps room for a batch at this offset.
     pub(super) fn promise(&mut self, offset: Offset, room: Room) {
         debug_assert!(room.bytes > 0, "the bound on bytes bounds the promises");
+        debug_assert!(
+            self.promises.back().is_none_or(|(at, _)| *at <= offset),
+            "promises end in the order of the log"
+        );
         self.promised.count += room.count;
         self.promised.bytes += room.bytes;
         self.promises.push_back((offset, room));

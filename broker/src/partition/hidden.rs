@@ -64,6 +64,7 @@ impl HiddenRun {
             (at, work) = (reached, work + READ_COST_BYTES);
             self.0.set((first, at));
         }
+        debug_assert!(at <= upto, "a carrier passes only what the reader may see");
         let epoch = store.epoch_at(log, Offset::new(at.get() - 1));
         let batch = carrier(from, at, epoch.unwrap_or(bounds.leader_epoch));
         let mut fetched = empty(&bounds);

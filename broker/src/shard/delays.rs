@@ -3,7 +3,7 @@
 //! Owns: one [`Timers`] per partition that this shard leads and whose topic acts on headers; their turns; their holds.
 //! Never: runs for another topic, for a mirror, or before a leadership is committed.
 //! Invariants: all partitions together read a bounded number of bytes per round. Nothing is deleted before the state is loaded.
-//! Source: docs/design/delays.md, ADR-0053.
+//! Source: docs/design/delays.md#the-table, ADR-0053.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -228,6 +228,7 @@ impl Shard {
     }
 
     fn arm_delays(&mut self) {
+        debug_assert!(!self.delays.ready.is_empty(), "a round has work");
         if !std::mem::replace(&mut self.delays.is_armed, true) {
             self.deadlines.insert(Instant::ZERO, Due::Delays);
         }
@@ -244,6 +245,10 @@ impl Shard {
             .get(log)
             .is_some_and(|one| one.is_epoch_committed());
         let (meters, wall_ms) = (self.meters.clone(), self.store.trusted_wall_ms(now));
+        debug_assert!(
+            self.phase == super::Phase::Running,
+            "a stopping shard publishes nothing"
+        );
         let mut turn = Turn {
             log: &mut LeadersLog {
                 shard: self,
@@ -344,6 +349,10 @@ impl Log for LeadersLog<'_> {
         let Some(producer) = batch.producer.filter(|_| batch.is_transactional) else {
             return false;
         };
+        debug_assert!(
+            batch.end_offset() <= self.bounds().end,
+            "the batch is in this log"
+        );
         let (store, base) = (&self.shard.store, batch.base_offset);
         let aborted = store.aborted_in(self.log, base, base.next());
         aborted.iter().any(|one| one.producer == producer.id)

@@ -5,9 +5,9 @@
 //! Invariants: `Ok` means that the batch decompresses within bounds and every record parses.
 //! Source: docs/design/kafka.md#validation ("deep" policy), docs/design/kafka.md#compaction.
 
+use super::instructions::instruction_named;
 use super::records::{Headers, Records};
 use super::view::{BatchError, BatchInfo};
-use crate::instructions::instruction_named;
 use crate::limits;
 
 /// Maximum number of keyless records listed. The first few show a client its mistake.
@@ -33,7 +33,7 @@ pub struct DeepCheck {
     pub min_timestamp: i64,
     /// Indexes of records without key, the first [`KEYLESS_LISTED_MAX`]; empty under [`KeyRule::Optional`].
     pub keyless: Vec<u32>,
-    /// Whether a record has a header of [`crate::instructions`].
+    /// Whether a record has a header of [`super::instructions`].
     pub has_instructions: bool,
 }
 

@@ -8,11 +8,11 @@
 use bytes::BytesMut;
 
 use super::builder::{BatchBuilder, NewRecord};
+use super::instructions::{Instructions, Wait};
 use super::records::Record;
 use super::retain::{Retained, retain};
 use super::stamp::{stamp_offset_epoch, stamp_stage};
 use super::view::{BatchError, BatchInfo, Stage};
-use crate::instructions::{Instructions, Wait};
 use crate::offset::{LeaderEpoch, Offset};
 
 /// Offsets that one carrier passes: far below what a header can say.

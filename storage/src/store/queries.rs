@@ -179,7 +179,9 @@ impl Store {
     /// The wall clock that retention goes by, ms since 1970. It ignores a sudden jump forward for an hour.
     #[must_use]
     pub fn trusted_wall_ms(&self, now: Now) -> i64 {
-        self.retention.wall_ms(now)
+        let trusted = self.retention.wall_ms(now);
+        debug_assert!(trusted <= now.wall.as_millis(), "nothing is due early");
+        trusted
     }
 
     /// The meters of this store.

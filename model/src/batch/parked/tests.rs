@@ -1,3 +1,10 @@
+//! Tests of hiding.
+//!
+//! Owns: mixed batches, stages and carriers.
+//! Never: reads a clock.
+//! Invariants: none.
+//! Source: docs/design/delays.md#hidden-offsets.
+
 use super::*;
 use crate::batch::{Compression, Records, stamp_max_timestamp};
 

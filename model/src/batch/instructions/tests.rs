@@ -1,3 +1,10 @@
+//! Tests of instructions.
+//!
+//! Owns: durations, times and cron.
+//! Never: reads a clock.
+//! Invariants: none.
+//! Source: docs/design/delays.md#headers.
+
 use proptest::prelude::*;
 
 use super::*;
