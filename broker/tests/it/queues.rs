@@ -720,3 +720,34 @@ fn more_queues_than_one_turn_serves_are_all_durable_before_their_answers() {
     });
     assert!(matches!(listed, QueueReply::Listed(Ok(all)) if all.len() == 601));
 }
+
+#[test]
+fn a_delayed_record_comes_once_as_its_copy_and_a_header_can_expire_a_record() {
+    let mut rig = rig(&[("rapidmq.headers.enable", "true")], &[]);
+    let now = rig.now.wall.as_millis();
+    let mut mixed = BatchBuilder::new(now);
+    for (name, value) in [("plain", ""), ("rmq-delay", "10s"), ("rmq-ttl", "1s")] {
+        let headers = &[(name.as_bytes(), Some(value.as_bytes()))];
+        mixed
+            .push(&NewRecord {
+                headers,
+                ..NewRecord::value(now, b"v")
+            })
+            .unwrap();
+    }
+    rig.append("t", mixed.build()).unwrap();
+    rig.pass_ms(2_000);
+    let acquired = rig.acquire(Acquire {
+        mode: AcquireMode::BatchOptimized,
+        ..acquire("a", 9)
+    });
+    let (info, _) = Batches::new(&acquired.records[0]).next().unwrap().unwrap();
+    assert_eq!((ranges(&acquired), info.records), (vec![(0, 0, 1)], 1));
+    rig.decide("a", (0, 0), Verdict::Accept);
+    let waiter = rig.await_work();
+    rig.pass_ms(7_000);
+    assert_eq!((rig.woken(waiter), rig.view().lag), (None, 0));
+    rig.pass_ms(2_000);
+    assert_eq!((rig.woken(waiter), rig.take("a", 9).len()), (Some(true), 1));
+    assert_eq!((rig.view().locked, rig.view().counters.expired), (1, 1));
+}
