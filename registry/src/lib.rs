@@ -3,7 +3,7 @@
 //! Owns: the state that `_schemas` describes, the verdict on each request, compatibility, and the programs that check payloads.
 //! Never: reads a clock, a file or a socket; the gateway feeds it records and writes what it decides.
 //! Invariants: no schema and no payload causes a panic, unbounded recursion or unbounded work (A12).
-//! Source: docs/design/schemas.md, ADR-0054.
+//! Source: docs/design/schemas.md#the-machine, ADR-0054.
 #![forbid(unsafe_code)]
 
 mod avro;

@@ -8,12 +8,12 @@
 use std::time::Duration;
 
 use api::error::{AppendError, MetadataError, ReadError};
-use api::metadata::{NewTopic, TopicKey};
+use api::metadata::{ConfigResource, NewTopic, TopicKey};
 use api::partition::{
     Acks, Append, AppendIf, Fetch, Fetched, Isolation, ListOffset, OffsetQuery, Scrutiny,
     Uncommitted,
 };
-use api::problem::{DAMAGED, NOT_LEADER, TOO_LARGE};
+use api::problem::{DAMAGED, NOT_LEADER, SCHEMA_REFUSED, TOO_LARGE};
 use api::schema::SCHEMAS_TOPIC;
 use api::{PartitionCommand, PartitionReply, Problem, Reply, TopicCommand, TopicReply};
 use model::batch::{BatchBuilder, BatchError, BatchInfo, Batches, NewRecord, Records};
@@ -222,6 +222,7 @@ pub(super) async fn append(
     (topic, end): (TopicId, Offset),
     entries: &[Entry],
 ) -> Result<bool, Problem> {
+    check_policy(desk).await?;
     let too_large = |error: BatchError| Problem::new(TOO_LARGE, error.to_string());
     let now = clock::wall_ms();
     let mut builder = BatchBuilder::new(now);
@@ -257,4 +258,20 @@ pub(super) async fn append(
         Reply::Partition(PartitionReply::Appended(Err(error))) => Err(error.into()),
         _ => Err(Ask::no_answer()),
     }
+}
+
+/// A client may have made the topic with the defaults, and retention would then remove schemas.
+async fn check_policy(desk: &Desk) -> Result<(), Problem> {
+    let (cores, topic) = (desk.cores_as_broker()?, SCHEMAS_TOPIC.to_owned());
+    let entries = crate::configs::entries(&cores, ConfigResource::Topic(topic)).await?;
+    let policy = entries.iter().find(|entry| entry.name == "cleanup.policy");
+    if policy
+        .and_then(|entry| entry.value.as_deref())
+        .is_some_and(|value| value.contains("delete"))
+    {
+        let detail =
+            "retention would remove schemas: set cleanup.policy=compact on the topic _schemas";
+        return Err(Problem::new(SCHEMA_REFUSED, detail));
+    }
+    Ok(())
 }

@@ -101,7 +101,8 @@ pub(crate) fn as_fault(problem: &Problem) -> Answer {
         401 => 40101,
         403 => 40301,
         _ if problem.kind == UNCONFIRMED => 50002,
-        500.. => 50001,
+        // A core that does not know `_schemas` yet must not look like a missing subject.
+        404 | 500.. => 50001,
         status => status.into(),
     };
     answer(&Fault::new(

@@ -63,7 +63,9 @@ impl<'s> Walk<'s> {
         if depth >= NODE_DEPTH_MAX {
             self.failure = Some(TOO_DEEP);
         }
-        self.spend(1)?;
+        // The type of a number depends on all its digits.
+        let is_number = matches!(value.as_bytes().first(), Some(b'-' | b'0'..=b'9'));
+        self.spend(if is_number { value.len() } else { 1 })?;
         let (nodes, kind) = (self.nodes, text::type_of(value));
         let node = &nodes[index];
         require(index != NOTHING, "the schema allows no value here")?;
@@ -85,10 +87,7 @@ impl<'s> Walk<'s> {
                     "a string is too short or too long",
                 )?;
             }
-            _ if kind & NUMBER != 0 => {
-                self.spend(value.len())?;
-                check_number(node, value)?;
-            }
+            _ if kind & NUMBER != 0 => check_number(node, value)?,
             _ => {}
         }
         self.combinations(node, value, depth + 1)
