@@ -34,7 +34,9 @@ export function Schemas() {
   const [isAdding, add] = useState(false)
   const asked = useAsk<Row[]>('v1/registry/schemas?latestOnly=true&omitSchema=true', 15)
   const all = asked.data
-  const found = all?.filter((row) => row.subject.toLowerCase().includes((view.q ?? '').toLowerCase()))
+  const parts = (view.q ?? '').split('*').map((part) => part.replace(/[^\w]/g, '\\$&'))
+  const pattern = new RegExp(parts.length > 1 ? `^${parts.join('.*')}$` : parts.join(''), 'i')
+  const found = all?.filter((row) => pattern.test(row.subject))
   const page = Number(view.page ?? 1)
   const picked = all?.find((row) => row.subject === view.subject)
   return (
