@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from broker import Broker
-from test_console import PLAIN, check_accessible, chromium, picture, settle, tab  # noqa: F401
+from test_console import PLAIN, check_accessible, chromium, settle, watched_page  # noqa: F401
 from test_http_api import Http
 from test_schemas import MONEY, ORDER, record, register
 
@@ -32,12 +32,18 @@ def port(broker):
     return port
 
 
+@pytest.fixture
+def tab(chromium, broker):
+    # The browser logs a refused schema, and a last request for a version that was just deleted.
+    with watched_page(chromium, f"http://{broker.http}", expected="status of 40") as page:
+        yield page
+
+
 def test_the_page_of_schemas_is_accessible_and_can_be_translated(tab, port):
     tab.goto(PAGE)
     expect(tab.locator("pre")).to_contain_text('"note"', timeout=30_000)
     settle(tab)
     check_accessible(tab, "schemas")
-    picture(tab, "schemas-light")
     tab.goto(f"{PAGE}&lang=xx")
     settle(tab)
     assert tab.evaluate(PLAIN) == []

@@ -31,7 +31,7 @@ class Http:
             answer = connection.getresponse()
             text = answer.read().decode()
             form = answer.headers.get("content-type", "")
-            return answer.status, json.loads(text) if "json" in form and "nd" not in form else text
+            return answer.status, json.loads(text) if "json" in form and "ndjson" not in form else text
         finally:
             connection.close()
 

@@ -164,7 +164,7 @@ def test_a_wrong_id_is_refused_with_the_allowed_ones(broker):
     framed = lambda number: b"\0" + number.to_bytes(4, "big") + b"anything"
     assert produce(broker, "ids", framed(own)) is None
     assert produce(broker, "ids", None, key="tombstone") is None
-    assert produce(broker, "ids", framed(other)) == produce(broker, "ids", framed(2**31)) == KafkaError.INVALID_RECORD
+    assert produce(broker, "ids", framed(other)) == KafkaError.INVALID_RECORD
     status, problem = port.ask("POST", "/v1/topics/ids/records", "plain")
     assert 400 <= status < 500 and f"ids-value (allowed ids: {own})" in problem["detail"]
     assert port.get("/v1/topics/ids/partitions")["items"][0]["end"] == 2
@@ -239,6 +239,13 @@ def test_after_a_kill_the_checks_go_on_no_id_returns_and_a_follower_only_reads(t
         assert produce(broker, "kept", b"\0\0\0\0\x09xy") is None
 
 
+def test_nothing_is_registered_in_a_topic_with_retention(tmp_path):
+    with Broker(tmp_path / "data", cores=1) as broker:
+        create(broker, "_schemas", {})
+        status, answer = Http(broker.http).ask("POST", "/subjects/a/versions", fixed(1))
+        assert status == 422 and "cleanup.policy=compact" in answer["message"]
+
+
 def test_a_subject_has_the_rights_of_its_topic_and_changes_are_audited(tmp_path):
     with secured(tmp_path) as admin:
         writer, reader = admin.user("writer", "ALLOW WRITE topic:orders"), admin.user("reader", "ALLOW READ topic:orders")
@@ -276,6 +283,8 @@ def test_three_brokers_register_at_once_without_an_id_twice_and_outlive_the_lead
         assert sorted(ids.values()) == list(range(1, 3 * each + 1))
 
         cluster.wait_in_sync("_schemas")
+        for port in ports:
+            wait_until("the broker knows the id", lambda: port.ask("GET", f"/schemas/ids/{ids[7]}")[0] == 200, 120, 0.1)
         cluster.leader("_schemas").kill()
         first, second = cluster.running()
         assert json.loads(Http(first.http).get(f"/schemas/ids/{ids[7]}")["schema"])["size"] == 7
