@@ -31,6 +31,7 @@ pub fn partner_id(id: TopicId) -> TopicId {
     for (byte, mask) in bytes[8..].iter_mut().zip(b"side log") {
         *byte ^= mask;
     }
+    debug_assert_eq!(bytes[..8], id.as_bytes()[..8], "both have the same core");
     TopicId::from_bytes(bytes)
 }
 
@@ -50,6 +51,7 @@ impl TopicState {
 
     /// The side topic of a topic, still without partitions.
     pub(super) fn side_for(topic: TopicId) -> Self {
+        debug_assert!(!topic.is_none(), "a topic has an id");
         let pair = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
         Self {
             name: side_name(topic),

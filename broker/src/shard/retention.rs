@@ -100,11 +100,19 @@ fn granted(mode: Mode, offered: Offset, needs: Option<Needs>) -> Offset {
     let Some(needs) = needs else {
         return Offset::ZERO;
     };
+    debug_assert!(
+        needs.unfinished.is_some() || needs.dead_letter.is_none(),
+        "a dead letter has a queue"
+    );
     let start = match (mode, needs.unfinished) {
         (Mode::Time, _) | (_, None) => offered,
         (Mode::Hold, Some(unfinished)) => offered.min(unfinished),
         (Mode::Drain, Some(unfinished)) => unfinished,
     };
+    debug_assert!(
+        mode == Mode::Drain || start <= offered,
+        "only a drain takes more than retention would"
+    );
     needs
         .dead_letter
         .map_or(start, |waiting| start.min(waiting))

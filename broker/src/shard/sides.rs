@@ -21,6 +21,10 @@ impl Shard {
     /// The topic cannot have a side topic.
     pub fn make_side_topic(&mut self, now: Now, topic: TopicId) -> Result<(), MetadataError> {
         self.image.check_side(topic)?;
+        debug_assert!(
+            self.image.topic(topic).is_some_and(|one| !one.is_side()),
+            "a side topic has none of its own"
+        );
         let is_this = |one: &Pending| matches!(one, Pending::SideTopic(id) if *id == topic);
         if self.image.side_topic(topic).is_none() && !self.proposals.waiting().any(is_this) {
             let command = MetadataCommand::MakeSideTopic(topic);

@@ -32,6 +32,11 @@ impl Step {
     /// Gives a side topic the partitions that its topic has just got.
     pub(super) fn extend_side(&mut self, id: TopicId, first: PartitionId) {
         if let Some(side) = self.image.side_topic(id) {
+            debug_assert_eq!(
+                side.partitions.len(),
+                first.get() as usize,
+                "the two have grown together so far"
+            );
             let side = TopicState::clone(side);
             self.changes.push(Change::PartitionsAdded(side.id, first));
             self.fill_side(id, side);
@@ -39,6 +44,11 @@ impl Step {
     }
 
     fn fill_side(&mut self, id: TopicId, mut side: TopicState) {
+        debug_assert!(side.is_side(), "no client's topic follows another");
+        debug_assert!(
+            side.partitions.len() < self.image.topic(id).map_or(0, |one| one.partitions.len()),
+            "a partition lacks its side partition"
+        );
         let records = self.image.topic(id).into_iter().flat_map(|t| t.records());
         let counted = |(tp, state): (TopicPartition, &PartitionState)| {
             let replicas = state.replicas.iter().copied();
@@ -73,6 +83,7 @@ impl Step {
     /// `shared` led both logs before this entry.
     fn follow(&mut self, tp: TopicPartition, shared: Option<BrokerId>) -> Option<()> {
         let side = self.image.side_of(tp)?;
+        debug_assert_eq!(self.image.beside(side), Some(tp), "the two are partners");
         let replicas = self.image.partition(tp)?.replicas.clone();
         let mut state = self.image.partition(side)?.clone();
         // The replicas that leave a moving partition stay in the target: one of them may lead it for hours.
@@ -82,6 +93,10 @@ impl Step {
             state.aim(&replicas, None);
         }
         self.update(side, state);
+        debug_assert!(
+            self.image.partition(side)?.min_isr <= self.image.partition(tp)?.min_isr,
+            "a side log needs no more replicas than its partition"
+        );
         let leader = self.common_leader([tp, side], shared)?;
         for one in [tp, side] {
             let mut state = self.image.partition(one)?.clone();
@@ -90,6 +105,11 @@ impl Step {
                 state.lead(Some(leader));
                 self.update(one, state);
             }
+            debug_assert_eq!(
+                self.image.partition(one)?.leader,
+                Some(leader),
+                "the choice stands"
+            );
         }
         Some(())
     }
