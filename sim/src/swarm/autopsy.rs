@@ -6,6 +6,7 @@
 //! Source: docs/design/testing.md#checked-properties (S1, S27).
 
 use bytes::Bytes;
+use model::limits::BLOCK_BYTES;
 use storage::disk::MemoryDisk;
 use storage::format::segment::{FIRST_GROUP_POSITION, GroupHeader};
 use storage::recovery::RecoveredLog;
@@ -91,14 +92,24 @@ fn compare(
 fn read(disk: &MemoryDisk, log: &RecoveredLog) -> Option<Vec<Batch>> {
     let mut batches = Vec::new();
     for segment in &log.segments {
-        let mut position = FIRST_GROUP_POSITION;
+        let (mut position, mut is_behind_damage) = (FIRST_GROUP_POSITION, false);
         while position < segment.valid_end {
             let rest = disk
                 .contents(&segment.path)?
                 .get(usize::try_from(position).ok()?..)?;
-            let group = GroupHeader::decode(rest, &segment.uid, position).ok()?;
+            let Ok(group) = GroupHeader::decode(rest, &segment.uid, position) else {
+                (position, is_behind_damage) = (position + BLOCK_BYTES as u64, true);
+                continue;
+            };
+            let first = batches.len();
             batches.extend(batches_of(Bytes::copy_from_slice(group.payload)));
+            // Damage among deleted records needs no repair.
+            let is_deleted = |batch: &Batch| batch.info.base_offset <= log.log_start;
+            is_behind_damage &= !batches.get(first).is_some_and(is_deleted);
             position += group.len as u64;
+        }
+        if is_behind_damage {
+            return None;
         }
     }
     batches.extend(
