@@ -1,7 +1,7 @@
 //! One request of a share session: settle, take records, wait for some, answer.
 //!
 //! Owns: the order in which partitions are asked, what each may give, when to wait and when to stop.
-//! Never: drops records that were acquired; waits while it holds some.
+//! Never: drops records that were acquired; waits for work while it holds some.
 //! Invariants: one `Acquire` is unanswered at a time, so no more is locked than was asked for; the response follows the last reply,
 //! so its acknowledgements are durable.
 //! Source: docs/design/kafka.md#share-groups, ADR-0052.
@@ -27,11 +27,14 @@ use crate::limits::{LONG_POLL_GRACE_MS, LONG_POLL_WAIT_MS_MAX};
 #[derive(Clone, Copy)]
 enum Lane {
     Settle,
-    /// `Acquire` and `AwaitWork` take turns; `Leave` comes without them.
+    /// `Acquire` and `AwaitWork` take turns.
     Take,
 }
 
 const LANES: usize = 2;
+
+/// How long further partitions are asked. One `Acquire` can stall for many seconds, while the locks of the others run.
+const ASKING_TIME_MAX: Duration = Duration::from_secs(1);
 
 model::transitions! {
     /// The phase of a request.
@@ -69,6 +72,9 @@ pub(super) struct Round {
     records_left: u32,
     bytes_left: u32,
     deadline: Instant,
+    /// When the present series of `Acquire`s must end, and its latest partition.
+    series: Option<(Instant, Place)>,
+    closes: bool,
     unanswered: usize,
     is_acquiring: bool,
     /// The response has something that the client must learn now.
@@ -81,6 +87,8 @@ impl Round {
         Self {
             shape,
             mode: order.mode,
+            closes: order.epoch == CLOSES,
+            series: None,
             order: Some(order),
             phase: Phase::Asking,
             parts: Vec::new(),
@@ -120,11 +128,8 @@ impl Round {
 
     /// Makes the parts, and returns the commands that are sent at once.
     fn plan(&mut self, session: &ShareSession, order: Order) -> Vec<(u32, QueueCommand)> {
-        let closes = order.epoch == CLOSES;
         let mut all = BTreeMap::<Place, (Option<Verdicts>, bool)>::new();
-        if closes {
-            all.extend(session.asked().map(|place| (place, (None, true))));
-        } else if self.has_room() {
+        if self.has_room() {
             all.extend(session.fetched().map(|place| (place, (None, true))));
         }
         for (place, verdicts) in order.named {
@@ -154,10 +159,7 @@ impl Round {
                 }
                 Some(Ok(_)) | None => {}
             }
-            if is_seated && closes {
-                let (queue, member) = (queue(), member());
-                commands.push((index(at, Lane::Take), QueueCommand::Leave { queue, member }));
-            } else if is_seated {
+            if is_seated {
                 self.ready.push_back(at);
             }
             self.parts.push(part);
@@ -179,6 +181,9 @@ impl Round {
         if self.is_acquiring {
             return Ok(None);
         }
+        if let Some(session) = &mut call.kept.share {
+            self.avoid_stall(session, call.now.instant);
+        }
         if self.has_room()
             && let Some(at) = self.ready.pop_front()
         {
@@ -194,11 +199,28 @@ impl Round {
         }
     }
 
+    /// Ends the asking if it has taken too long, or if records would wait for a partition that has stalled before.
+    fn avoid_stall(&mut self, session: &mut ShareSession, now: Instant) {
+        let next = self.ready.front().and_then(|at| self.parts.get(*at));
+        let (Some(next), Some((until, latest))) = (next, self.series) else {
+            return;
+        };
+        let holds_records = || self.parts.iter().any(|part| !part.answer.ranges.is_empty());
+        if now >= until || session.has_stalled(next.place) && holds_records() {
+            // The next request goes on from here.
+            session.last_served = Some(latest);
+            self.records_left = 0;
+            self.is_urgent = true;
+        }
+    }
+
     fn acquire(&mut self, call: &mut Call<'_>, at: usize) {
         let (Some(session), Some(part)) = (&mut call.kept.share, self.parts.get(at)) else {
             return;
         };
         session.note_asked(part.place);
+        let until = call.now.instant.after(ASKING_TIME_MAX);
+        self.series = Some((self.series.map_or(until, |(until, _)| until), part.place));
         let acquire = Acquire {
             queue: session.queue(part.place),
             member: Arc::clone(&session.member),
@@ -214,6 +236,7 @@ impl Round {
     }
 
     fn wait(&mut self, call: &mut Call<'_>) {
+        self.series = None;
         if self.phase == Phase::Asking {
             self.phase.become_next(Phase::Waiting);
         }
@@ -264,10 +287,10 @@ impl Round {
             }
             QueueReply::Acquired(result) => {
                 self.is_acquiring = false;
+                let session = call.kept.share.as_mut()?;
+                session.note_answer(part.place, result.as_ref().err());
                 match result {
-                    Ok(acquired) => {
-                        self.record_acquired(call.kept.share.as_mut()?, at, acquired)?
-                    }
+                    Ok(acquired) => self.record_acquired(session, at, acquired)?,
                     Err(error) => part.answer.fetch_error = Some(refusal(error)),
                 }
             }
@@ -279,8 +302,6 @@ impl Round {
                     Err(error) => part.answer.fetch_error = Some(refusal(error)),
                 }
             }
-            // The locks end by themselves if this has failed.
-            QueueReply::Left(_) => {}
             _ => return None,
         }
         Some(())
@@ -316,7 +337,11 @@ impl Round {
         Some(())
     }
 
-    fn respond(&mut self, call: &Call<'_>) -> Result<Response, SessionError> {
+    fn respond(&mut self, call: &mut Call<'_>) -> Result<Response, SessionError> {
+        // Every verdict is answered by now. A `Leave` could be refused; the end of a session cannot.
+        if self.closes {
+            ShareSession::end(&mut call.kept.share, call.sink);
+        }
         let told = self.parts.drain(..).filter(|part| {
             part.is_named || part.answer.fetch_error.is_some() || !part.answer.ranges.is_empty()
         });
@@ -328,13 +353,12 @@ impl Round {
 impl Gather for Round {
     fn begin(&mut self, call: &mut Call<'_>) -> Result<Option<Response>, SessionError> {
         let order = self.order.take().ok_or_else(|| call.unexpected())?;
-        let closes = order.epoch == CLOSES;
         let entered = ShareSession::enter(&mut call.kept.share, (self.shape, &order), call.sink);
         match entered {
             Ok(session) => self.lock_ms = session.lock_ms,
             Err(refusal) => return refuse(call, self.shape, refusal).map(Some),
         }
-        if !closes {
+        if !self.closes {
             self.set_terms(call, order.wanted);
         }
         let session = call.kept.share.as_deref();
@@ -342,9 +366,6 @@ impl Gather for Round {
         for (index, command) in commands.unwrap_or_default() {
             self.unanswered += 1;
             call.send(index, command);
-        }
-        if closes {
-            call.kept.share = None;
         }
         self.advance(call)
     }

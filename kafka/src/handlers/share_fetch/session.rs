@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api::metadata::TopicKey;
-use api::queue::{QueueCommand, QueueKey};
+use api::queue::{QueueCommand, QueueError, QueueKey};
 use api::{CommandSink, Ticket};
 use model::ids::PartitionId;
 
@@ -32,7 +32,7 @@ pub(crate) struct ShareSession {
     /// The epoch of the next request.
     epoch: i32,
     seats: BTreeMap<Place, Seat>,
-    /// The last partition that had records.
+    /// The partition behind which the next request begins: as a rule, the last that had records.
     pub(super) last_served: Option<Place>,
     /// How long locks last, ms, as the last partition said.
     pub(super) lock_ms: u32,
@@ -43,6 +43,8 @@ struct Seat {
     is_fetched: bool,
     /// The member may hold records there, even after the partition was forgotten.
     was_asked: bool,
+    /// Its last `Acquire` waited in vain for the queue.
+    has_stalled: bool,
 }
 
 impl ShareSession {
@@ -93,7 +95,7 @@ impl ShareSession {
     }
 
     /// The partitions where the member may hold records.
-    pub(super) fn asked(&self) -> impl Iterator<Item = Place> {
+    fn asked(&self) -> impl Iterator<Item = Place> {
         let seats = self.seats.iter().filter(|(_, seat)| seat.was_asked);
         seats.map(|(place, _)| *place)
     }
@@ -101,6 +103,16 @@ impl ShareSession {
     /// Notes that a partition is about to be asked for records.
     pub(super) fn note_asked(&mut self, place: Place) {
         self.seats.entry(place).or_default().was_asked = true;
+    }
+
+    /// Notes how a partition has answered an `Acquire`.
+    pub(super) fn note_answer(&mut self, place: Place, error: Option<&QueueError>) {
+        self.seats.entry(place).or_default().has_stalled = error == Some(&QueueError::Loading);
+    }
+
+    /// Whether the next `Acquire` of a partition is likely to take seconds.
+    pub(super) fn has_stalled(&self, place: Place) -> bool {
+        self.seats.get(&place).is_some_and(|seat| seat.has_stalled)
     }
 
     /// The member's queue in a partition. A negative index names one that no topic has.

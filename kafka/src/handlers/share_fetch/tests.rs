@@ -108,7 +108,6 @@ fn shown(command: &Command) -> String {
         }
         QueueCommand::AwaitWork { .. } => "wait".to_owned(),
         QueueCommand::CancelWait { .. } => "cancel".to_owned(),
-        QueueCommand::Leave { .. } => "leave".to_owned(),
         QueueCommand::Disconnect(_) => "disconnect".to_owned(),
         other => panic!("{other:?}"),
     };
@@ -230,6 +229,29 @@ fn a_queue_that_loads_is_not_asked_again_before_the_deadline() {
 }
 
 #[test]
+fn a_stalled_partition_ends_the_asking_and_holds_up_records_only_once() {
+    let mut talk = Conversation::new();
+    let stall = |talk: &mut Conversation, wanted, correlation| {
+        let [ticket] = talk.expect([wanted]);
+        talk.advance(4_000);
+        talk.tell(ticket, QueueReply::Acquired(Err(QueueError::Loading)));
+        talk.expect([]);
+        assert_eq!(talk.fetched(correlation).error_code, 0);
+    };
+    let correlation = talk.request(&fetch(0, &[(0, &[]), (1, &[]), (2, &[])]), 2);
+    talk.serve("0: acquire 5", records(1));
+    stall(&mut talk, "1: acquire 4", correlation);
+    let correlation = talk.request(&fetch(1, &[]), 2);
+    stall(&mut talk, "2: acquire 5", correlation);
+    let correlation = talk.request(&fetch(2, &[]), 2);
+    talk.serve("0: acquire 5", records(1));
+    talk.expect([]);
+    assert_eq!(talk.fetched(correlation).error_code, 0);
+    talk.request(&fetch(3, &[]), 2);
+    talk.expect(["1: acquire 5"]);
+}
+
+#[test]
 fn a_former_leader_names_the_new_one_at_once() {
     let mut talk = opened(&[(0, &[])]);
     let correlation = talk.request(&fetch(1, &[]), 2);
@@ -279,9 +301,8 @@ fn the_last_request_settles_before_it_frees_the_rest() {
     for version in [1, 2] {
         let mut talk = opened(&[(0, &[]), (1, &[])]);
         let correlation = talk.request(&acknowledge(-1, 1), version);
-        let [settle, leave] = talk.expect(["0: settle 0-2 Acc", "0: leave"]);
-        talk.tell(leave, QueueReply::Left(Ok(())));
-        talk.tell(settle, QueueReply::Settled(Ok(Vec::new())));
+        talk.serve("0: settle 0-2 Acc", QueueReply::Settled(Ok(Vec::new())));
+        talk.expect(["0: disconnect"]);
         let response = talk.response::<ShareAcknowledgeRequest>(correlation, version);
         assert_eq!(response.responses[0].partitions[0].error_code, 0);
         assert_eq!(talk.local(&fetch(1, &[]), version).error_code, 122);
