@@ -71,6 +71,8 @@ pub(super) struct Share {
     known_bytes: usize,
     /// Added partitions that wait for their queues.
     growth: Option<Growth>,
+    /// The topic whose growth failed last. The others come before its next try.
+    failed: Option<TopicId>,
     /// The topics that `fingerprint` was computed for.
     seen: Option<TopicsVersion>,
     /// A hash of the ids and sizes of the subscribed topics.
@@ -92,6 +94,7 @@ impl Share {
             known: BTreeMap::new(),
             known_bytes: 0,
             growth: None,
+            failed: None,
             seen: None,
             fingerprint: 0,
             changed: BTreeSet::from([Entry::Epoch]),
@@ -209,12 +212,12 @@ impl Share {
     }
 
     /// Announces new assignments, for the present members and topics.
-    fn begin_epoch(&mut self, topics: &dyn Topics) {
+    fn begin_epoch(&mut self, effects: &Effects, topics: &dyn Topics) {
         // The wire has 31 bits. A member of the last epoch then joins again.
         let next = self.epoch.get() % i32::MAX.cast_unsigned() + 1;
         self.epoch = Generation::new(next);
         self.seen = Some(topics.version());
-        self.learn_topics(topics);
+        self.learn_topics(effects, topics);
         self.fingerprint = self.fingerprint_of(topics);
         self.changed.insert(Entry::Epoch);
         debug_assert!(self.epoch.get() > 0, "only a joining member has epoch 0");

@@ -170,7 +170,7 @@ impl Shard {
                 let group = group.to_owned();
                 self.tell_group(now, *origin, GroupCommand::Delete { group });
             }
-            (Chore::Grow(_), Some(_)) => {}
+            (Chore::Grow(_), Some(_)) => self.groups.guest_mut().share_growth_failed(group),
             (Chore::Grow(_), None) => {
                 let topics = ImageTopics(&self.image, &self.config.broker);
                 self.groups.guest_mut().share_grown(group, &topics);

@@ -47,7 +47,7 @@ impl Share {
                 });
             }
         }
-        self.look_at_topics(topics);
+        self.look_at_topics(effects, topics);
         debug_assert_eq!(
             self.seen,
             Some(topics.version()),
@@ -70,7 +70,7 @@ impl Share {
     pub(super) fn dismiss(&mut self, effects: &mut Effects, id: &str, topics: &dyn Topics) {
         let removed = self.remove(effects, id);
         debug_assert!(removed.is_some(), "only a member is dismissed");
-        self.begin_epoch(topics);
+        self.begin_epoch(effects, topics);
         debug_assert!(
             self.changed.contains(&Entry::Member(id.to_owned())),
             "its tombstone is due"
@@ -127,7 +127,7 @@ impl Share {
         let worker = self.remove(effects, id).unwrap_or_default();
         self.insert(id, Worker { profile, ..worker });
         if is_reassigned {
-            self.begin_epoch(topics);
+            self.begin_epoch(effects, topics);
             effects.meters.rebalances.add(1);
         }
         Ok(())
@@ -150,14 +150,14 @@ impl Share {
     }
 
     /// Begins an epoch if a subscribed topic was created or deleted.
-    fn look_at_topics(&mut self, topics: &dyn Topics) {
+    fn look_at_topics(&mut self, effects: &Effects, topics: &dyn Topics) {
         let version = topics.version();
         if self.seen.replace(version) == Some(version) {
             return;
         }
-        self.learn_topics(topics);
+        self.learn_topics(effects, topics);
         if self.fingerprint_of(topics) != self.fingerprint {
-            self.begin_epoch(topics);
+            self.begin_epoch(effects, topics);
         }
     }
 

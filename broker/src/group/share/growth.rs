@@ -17,6 +17,7 @@ use super::Share;
 use super::records::Entry;
 use crate::coordinator::Topics;
 use crate::group::Groups;
+use crate::group::effects::Effects;
 
 /// Bytes of the topics that one group remembers: 20,000 topics, or a million partitions. Beyond that a partition is assigned at once.
 const KNOWN_BYTES_MAX: usize = 4 << 20;
@@ -48,6 +49,15 @@ impl Groups {
         self.groups.get(name)?.share.as_ref()?.growth.clone()
     }
 
+    /// Lets the next heartbeat go on with another topic, so that one partition without a leader does not hold up all.
+    pub fn share_growth_failed(&mut self, name: &str) {
+        let group = self.groups.get_mut(name);
+        if let Some(share) = group.and_then(|group| group.share.as_mut()) {
+            share.failed = share.growth.take().map(|(id, _)| id);
+            share.seen = None;
+        }
+    }
+
     /// Assigns the partitions of [`Self::share_growth`], whose queues exist now.
     pub fn share_grown(&mut self, name: &str, topics: &dyn Topics) {
         let Some(group) = self.groups.get_mut(name) else {
@@ -64,7 +74,7 @@ impl Groups {
             known.partitions = added.end;
             debug_assert!(added.start < added.end, "a count only grows");
             share.changed.insert(Entry::Topics);
-            share.begin_epoch(topics);
+            share.begin_epoch(&self.effects, topics);
             group.write_readers(&mut self.effects);
             group.recount_memory(&mut self.effects);
         }
@@ -84,13 +94,15 @@ impl Share {
     }
 
     /// Forgets deleted topics, remembers new ones, and looks for growth.
-    pub(super) fn learn_topics(&mut self, topics: &dyn Topics) {
+    pub(super) fn learn_topics(&mut self, effects: &Effects, topics: &dyn Topics) {
         let before = self.known.len();
         self.known
             .retain(|id, _| topics.resolve(&TopicKey::Id(*id)).is_some());
         let mut is_changed = self.known.len() < before;
         self.known_bytes = self.known.values().map(Known::weight).sum();
-        self.growth = None;
+        let room = effects.config.held_bytes_max.saturating_sub(effects.held);
+        let bytes_max = KNOWN_BYTES_MAX.min(self.known_bytes.saturating_add(room));
+        let mut grown = Vec::new();
         let names = self.subscribers.keys();
         for (name, id, partitions) in
             names.filter_map(|name| topics.resolve(&TopicKey::Name(name.clone())))
@@ -98,10 +110,9 @@ impl Share {
             let new = Known { name, partitions };
             match self.known.get(&id) {
                 Some(known) if known.partitions < partitions => {
-                    self.growth
-                        .get_or_insert((id, known.partitions..partitions));
+                    grown.push((id, known.partitions..partitions));
                 }
-                None if self.known_bytes + new.weight() <= KNOWN_BYTES_MAX => {
+                None if self.known_bytes + new.weight() <= bytes_max => {
                     self.known_bytes += new.weight();
                     self.known.insert(id, new);
                     is_changed = true;
@@ -109,6 +120,8 @@ impl Share {
                 Some(_) | None => {}
             }
         }
+        let turn = |(id, _): &Growth| (Some(*id) <= self.failed, *id);
+        self.growth = grown.into_iter().min_by_key(turn);
         debug_assert!(
             self.growth
                 .as_ref()

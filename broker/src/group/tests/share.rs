@@ -353,3 +353,27 @@ fn added_partitions_are_assigned_only_when_their_queues_exist_even_if_nobody_saw
     assert_eq!(count(&bench.share(stays(&joined)).unwrap()), Some(6));
     assert_eq!(bench.host.guest().share_growth(GROUP), None);
 }
+
+#[test]
+fn a_growth_that_fails_takes_turns_with_that_of_another_topic() {
+    let mut bench = Bench::new();
+    let joined = bench.share(joins("a", &["orders", "bills"])).unwrap();
+    bench.grow_orders(6);
+    bench.topics.0.get_mut("bills").unwrap().1 += 1;
+    let tried = [(); 3].map(|()| {
+        bench.share(stays(&joined)).unwrap();
+        let growth = bench.host.guest().share_growth(GROUP).unwrap();
+        bench.host.guest_mut().share_growth_failed(GROUP);
+        growth
+    });
+    assert_ne!(tried[0], tried[1]);
+    assert_eq!(tried[0], tried[2]);
+}
+
+#[test]
+fn a_topic_is_not_remembered_beyond_the_memory_of_the_coordinator() {
+    let mut bench = Bench::with(|config| config.held_bytes_max = 100_000);
+    bench.grow_orders(30_000);
+    bench.share(joins("a", &["orders"])).unwrap();
+    assert!(bench.held().0 <= 100_000);
+}
