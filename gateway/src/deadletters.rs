@@ -174,6 +174,7 @@ pub(crate) async fn purge(ask: Ask) -> Result<Answer, Problem> {
     let scanned = Scan::read(&ask, Use::Count)?
         .run(&ask, &topic, DEAD_LETTERS_COUNTED_MAX)
         .await?;
+    scanned.check_room(scanned.letters.iter())?;
     let mut tally = Tally::default();
     for letter in &scanned.letters {
         tally.add(letter, "purged", "are closed without a replay".to_owned());

@@ -247,6 +247,15 @@ def test_a_record_that_its_topic_has_lost_is_appended_only_on_request(port):
     assert sorted(values(queue.take_exactly(2))) == ["gone", "there"]
 
 
+def test_a_copy_goes_to_a_compacted_source_only_if_it_is_named(port):
+    queue = with_letters(port, "keyed", {"key": "k", "value": "old"})
+    queue.do("DELETE", queue.path)
+    queue.do("PATCH", "/v1/topics/keyed", {"configs": {"cleanup.policy": "compact"}})
+    assert queue.replay(append=True) == queue.replay("letters=0@0", value="new") == (0, 0, 1)
+    assert queue.replay(to="keyed") == (0, 1, 0)
+    assert 'group="rapidmq.dlq"' not in "".join(line for line in port.get("/metrics").splitlines() if "_queue_" in line)
+
+
 def test_a_topic_that_was_created_again_gets_no_foreign_record_back(port):
     queue = with_letters(port, "reborn", "old")
     queue.do("DELETE", "/v1/topics/reborn")

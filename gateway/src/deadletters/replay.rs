@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use api::Problem;
 use api::access::{Operation, Resource};
 use api::error::ReadError;
-use api::metadata::TopicView;
+use api::metadata::{ConfigResource, TopicView};
 use api::partition::{Acks, Fetched};
 use api::problem::{BAD_BODY, CONTRADICTION, NO_ANSWER};
 use api::queue::{QueueCommand, QueueReply, Requeued};
@@ -30,10 +30,10 @@ use super::scan::{Scan, Use};
 use super::{Tally, close, find, note};
 use crate::answer::Answer;
 use crate::ask::Ask;
-use crate::clock;
 use crate::queues::{self, MEMORY};
 use crate::records::{self, Ready, UNPACKED_BYTES_MAX};
 use crate::topics::{self, is_dry_run};
+use crate::{clock, configs};
 
 /// Bytes of one read of a source. Dead letters are often far apart there.
 const SOURCE_BYTES: u32 = 64 << 10;
@@ -45,6 +45,7 @@ const COMPARE_TIME_MAX: Duration = Duration::from_secs(30);
 const UNFINISHED: &str = "their records are still in the queue";
 const GONE: &str =
     "their records cannot go back into the queue; a replay with `append` or `to` copies them";
+const COMPACTED: &str = "their topic is compacted, so a copy could replace a newer value of its key; `to` copies them anyway";
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -82,6 +83,8 @@ struct Planner<'a> {
     wish: Wish,
     /// Whether a group has a queue on a partition.
     queues: BTreeMap<(String, String, PartitionId), bool>,
+    /// Whether a source topic is compacted.
+    compacted: BTreeMap<String, bool>,
     /// The records of the last read of a source.
     read: (String, PartitionId, BTreeMap<Offset, Digest>),
     deadline: Instant,
@@ -109,6 +112,7 @@ pub(crate) async fn replay(ask: Ask) -> Result<Answer, Problem> {
         ask: &ask,
         wish,
         queues: BTreeMap::new(),
+        compacted: BTreeMap::new(),
         read: (String::new(), PartitionId::new(0), BTreeMap::new()),
         deadline: clock::now() + COMPARE_TIME_MAX,
     };
@@ -120,6 +124,10 @@ pub(crate) async fn replay(ask: Ask) -> Result<Answer, Problem> {
         let fate = Box::pin(planner.fate(&letter)).await?;
         plan.push((letter, fate));
     }
+    let replayed = plan
+        .iter()
+        .filter(|(_, fate)| !matches!(fate, Fate::Skip(_)));
+    scanned.check_room(replayed.map(|(letter, _)| letter))?;
     if !is_dry_run && plan.iter().any(|(_, fate)| !matches!(fate, Fate::Skip(_))) {
         note(&ask, "replayed");
         Box::pin(put_back(&planner, &topic, &mut plan)).await?;
@@ -205,8 +213,9 @@ impl Planner<'_> {
         {
             return Ok(Fate::Skip(format!("you may not READ {closed}")));
         }
+        self.learn_policy(&origin.topic).await?;
         if self.wish.value.is_some() {
-            return Ok(self.copy_to(&origin.topic, letter));
+            return Ok(self.copy_to_source(origin, letter));
         }
         if clock::now() >= self.deadline {
             return Ok(Fate::Skip(
@@ -220,10 +229,34 @@ impl Planner<'_> {
     }
 
     fn without_original(&self, origin: &Origin, letter: &Letter) -> Fate {
-        match self.wish.append {
-            true => self.copy_to(&origin.topic, letter),
+        match self.wish.append || self.is_compacted(origin) {
+            true => self.copy_to_source(origin, letter),
             false => Fate::Skip(GONE.to_owned()),
         }
+    }
+
+    fn copy_to_source(&self, origin: &Origin, letter: &Letter) -> Fate {
+        match self.is_compacted(origin) {
+            true => Fate::Skip(COMPACTED.to_owned()),
+            false => self.copy_to(&origin.topic, letter),
+        }
+    }
+
+    fn is_compacted(&self, origin: &Origin) -> bool {
+        self.compacted.get(&origin.topic) == Some(&true)
+    }
+
+    async fn learn_policy(&mut self, topic: &str) -> Result<(), Problem> {
+        if self.compacted.contains_key(topic) || self.ask.desk.topic(topic).is_none() {
+            return Ok(());
+        }
+        let resource = ConfigResource::Topic(topic.to_owned());
+        let entries = configs::entries(&*self.ask.desk.cores_as_broker()?, resource).await?;
+        let policy = entries.into_iter().find(|one| one.name == "cleanup.policy");
+        let policy = policy.and_then(|one| one.value).unwrap_or_default();
+        self.compacted
+            .insert(topic.to_owned(), policy.contains("compact"));
+        Ok(())
     }
 
     fn copy_to(&self, to: &str, letter: &Letter) -> Fate {

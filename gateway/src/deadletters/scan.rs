@@ -5,7 +5,7 @@
 //! Invariants: `next` resumes after the last examined record, so that every dead letter is found once.
 //! Source: docs/design/gateway.md#dead-letters.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,10 +14,11 @@ use api::error::ReadError;
 use api::metadata::{TopicKey, TopicView};
 use api::partition::{Fetched, Uncommitted};
 use api::problem::{BAD_PARAMETER, NO_ANSWER};
-use api::queue::{QueueCommand, QueueReply};
+use api::queue::{QueueCommand, QueueError, QueueReply};
 use model::batch::{BatchInfo, Batches, Record, Records};
 use model::ids::PartitionId;
-use model::limits::http::READ_BYTES_MAX;
+use model::limits::http::{READ_BYTES_MAX, RECORDS_MAX};
+use model::limits::queue::RUNS_MAX;
 use model::offset::{Offset, Position};
 use model::time::words::{date_ms, duration_ms};
 use tokio::task::spawn_blocking;
@@ -30,6 +31,14 @@ use crate::{clock, places, topics};
 
 /// How long a request reads. The rest is left to the next one.
 const TIME_MAX: Duration = Duration::from_secs(5);
+
+/// Separate ranges of closed dead letters in a partition. Each is two runs of the queue that remembers them. The rest of its runs
+/// is for one replay: the ranges that it has closed so far, and those of its next command.
+const CLOSED_RANGES_MAX: usize = 6_000;
+const _: () = assert!(2 * (CLOSED_RANGES_MAX + 2 * RECORDS_MAX) < RUNS_MAX);
+
+/// The dead letters below this offset are closed, and those in the ranges after it.
+type Closed = (Offset, Vec<(Offset, Offset)>);
 
 /// What the dead letters are read for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +74,7 @@ pub(super) struct Scanned {
     pub(super) next: Option<String>,
     /// The cursor of the end. A replay that keeps to it does not meet its own records again.
     pub(super) until: String,
+    closed: BTreeMap<PartitionId, Closed>,
 }
 
 /// The search in one partition.
@@ -73,8 +83,7 @@ struct Part {
     partition: PartitionId,
     next: Offset,
     end: Offset,
-    /// The dead letters below this offset are closed, and those in the ranges after it.
-    closed: (Offset, Vec<(Offset, Offset)>),
+    closed: Closed,
     found: Found,
 }
 
@@ -124,6 +133,7 @@ impl Scan {
         let (mut next, mut until, mut is_over) = (Cursor::new(), Cursor::new(), true);
         // Every request makes one step, so that a client that repeats it comes to an end.
         let mut is_late = false;
+        let mut all_closed = BTreeMap::new();
         for partition in topic.partitions.iter().map(|one| one.partition) {
             let end = places::resolve(&cores, (&TopicKey::Id(topic.id), partition), Position::End)
                 .await?;
@@ -146,10 +156,12 @@ impl Scan {
             is_over &= part.next >= part.end;
             next.insert(partition, part.next);
             until.insert(partition, part.end);
+            all_closed.insert(partition, part.closed);
             found = part.found;
         }
         Ok(Scanned {
             letters: found.letters,
+            closed: all_closed,
             next: (!is_over).then(|| records::write_cursor(&next)),
             until: records::write_cursor(&until),
         })
@@ -179,12 +191,46 @@ impl Scan {
     }
 }
 
+impl Scanned {
+    /// Refuses dead letters that could be replayed but not closed. Every repetition would replay them again.
+    pub(super) fn check_room<'a>(
+        &self,
+        letters: impl Iterator<Item = &'a Letter>,
+    ) -> Result<(), Problem> {
+        let mut offsets = BTreeMap::<_, Vec<Offset>>::new();
+        for letter in letters {
+            offsets
+                .entry(letter.partition)
+                .or_default()
+                .push(letter.offset);
+        }
+        for (partition, closed) in &self.closed {
+            if offsets
+                .get(partition)
+                .is_some_and(|own| !has_room(closed, own))
+            {
+                let what = format!(
+                    "the closed dead letters of partition {partition} would form more than {CLOSED_RANGES_MAX} separate ranges; fix: replay or purge the older open ones first"
+                );
+                return Err(QueueError::LimitReached(what).into());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether these open offsets may be closed too. That is always so if it adds no range.
+fn has_room((start, ranges): &Closed, offsets: &[Offset]) -> bool {
+    let mut all = ranges.clone();
+    all.extend(offsets.iter().map(|offset| (*offset, *offset)));
+    all.sort_unstable();
+    let ends = std::iter::once(*start).chain(all.iter().map(|(_, last)| last.next()));
+    let apart = ends.zip(&all).filter(|(end, (first, _))| end < first);
+    apart.count() <= CLOSED_RANGES_MAX.max(ranges.len())
+}
+
 /// What the group `rapidmq.dlq` has accepted. Whoever may read the dead letters may know that.
-async fn closed(
-    ask: &Ask,
-    topic: &TopicView,
-    partition: PartitionId,
-) -> Result<(Offset, Vec<(Offset, Offset)>), Problem> {
+async fn closed(ask: &Ask, topic: &TopicView, partition: PartitionId) -> Result<Closed, Problem> {
     let command = QueueCommand::Describe(queues::key(topic, partition, MEMORY));
     Ok(
         match queues::send(&*ask.desk.cores_as_broker()?, command).await? {
@@ -324,3 +370,6 @@ fn moment(text: &str) -> Result<i64, Problem> {
         Problem::new(BAD_PARAMETER, detail)
     })
 }
+
+#[cfg(test)]
+mod tests;
