@@ -120,8 +120,14 @@ impl Cores {
         let caller = Caller::guest(self.home(&command, number), number);
         let call_back = call_back(&command, Ticket(number));
         // Half of a core's slots are reserved for commands that do not wait.
+        // A worker waits on many partitions, and can poll instead, so it leaves half of the rest to readers.
+        let share = if matches!(command, Command::Queue(_)) {
+            4
+        } else {
+            2
+        };
         if call_back.is_some()
-            && self.link.parked.get() >= usize::from(self.link.shards) * UNANSWERED_MAX / 2
+            && self.link.parked.get() >= usize::from(self.link.shards) * UNANSWERED_MAX / share
         {
             return Err(Problem::new(BUSY, "too many readers wait for records"));
         }

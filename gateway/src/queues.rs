@@ -8,6 +8,7 @@
 pub(crate) mod changing;
 mod receipt;
 pub(crate) mod settling;
+mod stalls;
 pub(crate) mod survey;
 pub(crate) mod taking;
 

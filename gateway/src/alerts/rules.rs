@@ -195,7 +195,7 @@ const RULES: [(&str, &str, f64, bool, &str, Severity, &str); 11] = [
         true,
         "5m",
         Severity::Warning,
-        "the queue has reached a bound and takes no new records: `rapidmq queue list` names it",
+        "the queue has reached a bound, or a partition does not answer: `rapidmq queue list` says which",
     ),
     (
         "queue-lost-records",

@@ -12,6 +12,7 @@ use api::metadata::TopicView;
 use api::problem::{BAD_BODY, CONTRADICTION, Kind};
 use api::queue::{QueueCommand, QueueError, QueueReply, Settle, Settlement, Strictness, Verdict};
 use model::limits::http::RECORDS_MAX;
+use model::limits::queue::WHY_BYTES_MAX;
 use model::time::words::duration_ms;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -68,7 +69,12 @@ impl Verdicts {
         let after = self
             .after
             .map(|text| milliseconds(("after", &text), BAD_BODY));
-        let (after_ms, why) = (after.transpose()?, self.reason.map(Into::into));
+        // The reason travels to the leader once for each receipt.
+        let why = self.reason.map(|mut text| {
+            text.truncate(text.floor_char_boundary(WHY_BYTES_MAX));
+            text.into()
+        });
+        let after_ms = after.transpose()?;
         let lists = [
             (self.accept, Verdict::Accept),
             (self.release, Verdict::Release { after_ms }),
@@ -155,3 +161,6 @@ pub(super) fn milliseconds(
         Problem::new(kind, detail)
     })
 }
+
+#[cfg(test)]
+mod tests;

@@ -14,11 +14,15 @@ use std::time::{Duration, Instant};
 use api::Problem;
 use api::metadata::{PartitionView, TopicKey};
 use api::queue::{QueueCommand, QueueReply, QueueView};
+use futures_util::future::join_all;
 use model::ids::{PartitionId, TopicId};
+use model::limits::http::{ANSWER_TIME_MAX, QUEUE_ASKS_MAX};
 use model::meter::table;
 use tokio::sync::Mutex;
+use tokio::time::timeout;
 
-use super::{Queue, send, send_all};
+use super::stalls::Stalls;
+use super::{MEMORY, Queue, send};
 use crate::ask::Ask;
 use crate::clock;
 use crate::desk::Desk;
@@ -26,6 +30,8 @@ use crate::metrics::Listed;
 
 /// How old a survey may be.
 const AGE_MAX: Duration = Duration::from_secs(1);
+/// How long metrics wait for a partition. A scrape has a second for all.
+const SCRAPE_PATIENCE: Duration = Duration::from_millis(400);
 /// Queues with metrics of their own; the others share one row.
 const ROWS_MAX: usize = 2_000;
 /// Queues with series in the history.
@@ -39,8 +45,8 @@ type Figure = fn(&QueueView) -> u64;
 #[derive(Debug)]
 pub(crate) struct Survey {
     pub(crate) queues: Vec<Queue>,
-    /// Every partition has answered.
-    is_whole: bool,
+    /// The topics with partitions that did not answer, and how many those are.
+    silent: BTreeMap<TopicId, usize>,
     begun: Instant,
 }
 
@@ -65,6 +71,7 @@ pub(crate) struct Queues {
     /// The history has seen every partition, so the losses of a queue that it does not know are new.
     has_baseline: Cell<bool>,
     turn: Cell<u64>,
+    pub(super) stalls: Stalls,
 }
 
 impl Queues {
@@ -81,8 +88,12 @@ impl Queues {
         if let Some(survey) = newest.as_ref().filter(is_fresh) {
             return Ok(Rc::clone(survey));
         }
-        let survey = Rc::new(survey(desk, |partition| partition.leader.is_some()).await?);
-        Ok(Rc::clone(newest.insert(survey)))
+        let is_led = |partition: &PartitionView| partition.leader.is_some();
+        let mut survey = survey(desk, is_led, ANSWER_TIME_MAX).await?;
+        if let Some(before) = newest.as_ref() {
+            survey.keep_silent(&before.queues);
+        }
+        Ok(Rc::clone(newest.insert(Rc::new(survey))))
     }
 
     /// Invalidates the newest survey.
@@ -112,7 +123,9 @@ impl Queues {
                 }
             })
         };
-        let rows = survey.queues.iter().zip(lost).map(|(queue, lost)| {
+        let shown = survey.queues.iter().zip(lost);
+        let shown = shown.filter(|(queue, _)| queue.group != MEMORY);
+        let rows = shown.map(|(queue, lost)| {
             let values = [
                 (
                     "stuck_dead_letters",
@@ -120,7 +133,8 @@ impl Queues {
                 ),
                 (
                     "blocked_partitions",
-                    held_up(queue, |view| u64::from(view.dead_letters_waiting == 0)),
+                    held_up(queue, |view| u64::from(view.dead_letters_waiting == 0))
+                        + queue.unknown as u64,
                 ),
                 ("lost_records", lost),
                 ("unfinished_records", queue.sum(|view| view.lag)),
@@ -163,7 +177,7 @@ impl Queues {
         let queues = survey.queues.iter();
         let lost = queues.map(|queue| queue.parts.iter().map(|part| note(queue, part)).sum());
         let lost = lost.collect();
-        match survey.is_whole {
+        match survey.silent.is_empty() {
             true => self.has_baseline.set(true),
             false => losses.append(&mut before),
         }
@@ -172,7 +186,35 @@ impl Queues {
     }
 }
 
-async fn survey(desk: &Desk, is_asked: impl Fn(&PartitionView) -> bool) -> Result<Survey, Problem> {
+impl Survey {
+    /// Keeps the earlier queues that may live on in silent partitions. They would vanish without an alert.
+    fn keep_silent(&mut self, before: &[Queue]) {
+        let order = |one: &Queue, other: &Queue| {
+            (&one.topic, &one.group).cmp(&(&other.topic, &other.group))
+        };
+        let is_missing =
+            |old: &&Queue| self.queues.binary_search_by(|new| order(new, old)).is_err();
+        let kept = before.iter().filter(is_missing).filter_map(|old| {
+            Some(Queue {
+                unknown: *self.silent.get(&old.id)?,
+                name: old.name.clone(),
+                topic: old.topic.clone(),
+                group: old.group.clone(),
+                id: old.id,
+                parts: Vec::new(),
+            })
+        });
+        let kept: Vec<Queue> = kept.collect();
+        self.queues.extend(kept);
+        self.queues.sort_by(order);
+    }
+}
+
+async fn survey(
+    desk: &Desk,
+    is_asked: impl Fn(&PartitionView) -> bool,
+    patience: Duration,
+) -> Result<Survey, Problem> {
     let (cores, begun) = (desk.cores_as_broker()?, clock::now());
     let QueueReply::Topics(Ok(named)) = send(&cores, QueueCommand::Topics).await? else {
         return Err(Ask::no_answer());
@@ -190,14 +232,20 @@ async fn survey(desk: &Desk, is_asked: impl Fn(&PartitionView) -> bool) -> Resul
         topic: TopicKey::Id(topic.id),
         partition: *partition,
     });
-    let replies = send_all(&cores, commands.collect()).await;
+    let mut replies = Vec::new();
+    for some in commands.collect::<Vec<_>>().chunks(QUEUE_ASKS_MAX) {
+        let asks = some
+            .iter()
+            .map(|one| timeout(patience, send(&cores, one.clone())));
+        replies.extend(join_all(asks).await);
+    }
     let mut silent: BTreeMap<_, _> = topics
         .iter()
         .map(|one| (one.id, one.partitions.len()))
         .collect();
     let mut queues = BTreeMap::new();
     for ((topic, partition), reply) in asked.into_iter().zip(replies) {
-        let Ok(QueueReply::Listed(Ok(views))) = reply else {
+        let Ok(Ok(QueueReply::Listed(Ok(views)))) = reply else {
             continue;
         };
         silent.entry(topic.id).and_modify(|count| *count -= 1);
@@ -207,13 +255,14 @@ async fn survey(desk: &Desk, is_asked: impl Fn(&PartitionView) -> bool) -> Resul
             queue.parts.push((partition, view));
         }
     }
+    silent.retain(|_, count| *count > 0);
     let queues = queues.into_values().map(|queue| Queue {
         unknown: silent.get(&queue.id).copied().unwrap_or(0),
         ..queue
     });
     Ok(Survey {
         queues: queues.collect(),
-        is_whole: silent.values().all(|count| *count == 0),
+        silent,
         begun,
     })
 }
@@ -221,10 +270,18 @@ async fn survey(desk: &Desk, is_asked: impl Fn(&PartitionView) -> bool) -> Resul
 /// The metrics of the queues that the visitor may see.
 pub(crate) async fn gauges(ask: &Ask) -> Vec<Listed> {
     let own = ask.desk.state.serving().map(|serving| serving.broker);
-    let Ok(mut survey) = survey(&ask.desk, |partition| partition.leader == own).await else {
+    let Ok(mut survey) = survey(
+        &ask.desk,
+        |partition| partition.leader == own,
+        SCRAPE_PATIENCE,
+    )
+    .await
+    else {
         return Vec::new();
     };
-    survey.queues.retain(|queue| queue.is_visible(ask));
+    survey
+        .queues
+        .retain(|queue| queue.group != MEMORY && queue.is_visible(ask));
     survey
         .queues
         .sort_by_cached_key(|queue| Reverse(queue.sum(|view| view.lag)));
@@ -251,3 +308,6 @@ pub(crate) async fn gauges(ask: &Ask) -> Vec<Listed> {
     });
     listed.into()
 }
+
+#[cfg(test)]
+mod tests;

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use api::access::{Operation, Resource};
 use api::error::PartitionError;
 use api::metadata::TopicView;
-use api::problem::{BAD_PARAMETER, NO_ANSWER};
+use api::problem::{BAD_PARAMETER, BUSY, NO_ANSWER, UNKNOWN_PARTITION};
 use api::queue::{Acquire, AcquireMode, Acquired, QueueCommand, QueueKey, QueueReply, Verdict};
 use api::{Problem, Reply};
 use model::batch::{Batches, Records};
@@ -20,7 +20,7 @@ use model::ids::PartitionId;
 use model::limits::http::{ANSWER_TIME_MAX, READ_BYTES_MAX, RECORDS_MAX};
 use model::offset::Offset;
 use tokio::task::{JoinSet, spawn_blocking, spawn_local};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::receipt::{Receipt, Worker};
 use super::settling::{milliseconds, settle_all};
@@ -37,23 +37,22 @@ pub(crate) const PARAMETERS: &[&str] = &["max", "wait", "lock", "json"];
 
 /// Partitions that a worker waits on at once. It finds work in the others at its next look.
 const WAITING_MAX: usize = 64;
-/// The time between two looks if it does not wait on all partitions.
+/// The time between two looks if it does not wait on all partitions, or if a wait has failed.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
 /// The same if it does. The topic may get more.
 const RENEWAL_PAUSE: Duration = Duration::from_secs(10);
-/// The pause after a wait that failed. The next look reports the error.
-const ERROR_PAUSE: Duration = Duration::from_millis(100);
+/// How long an `Acquire` may take before its partition counts as stalled.
+const STALL_TIME: Duration = Duration::from_millis(250);
 
 /// A take under way. If it ends without an answer, its records are released.
 struct Take<'a> {
     ask: &'a Ask,
     cores: Rc<Cores>,
-    worker: Worker,
     lens: Arc<Lens>,
     max: usize,
     lock_ms: Option<u32>,
-    /// The queues in which the worker may hold records.
-    holds: Vec<QueueKey>,
+    /// The queues in which it may hold records, and as which worker.
+    holds: Vec<(QueueKey, Worker)>,
     records: Vec<String>,
     bytes: usize,
 }
@@ -69,7 +68,6 @@ pub(crate) async fn take(ask: Ask) -> Result<Answer, Problem> {
     let mut take = Take {
         ask: &ask,
         cores: ask.visitor.cores()?,
-        worker: Worker::draw()?,
         lens: Arc::new(Lens::read(&ask.query)?),
         max: number(&ask.query, "max")?
             .unwrap_or(1)
@@ -129,10 +127,15 @@ impl Take<'_> {
             if self.records.len() >= self.max || self.bytes >= ANSWER_BYTES / 2 {
                 break;
             }
+            // The locks of the records in hand are running.
+            let stalls = &self.ask.desk.queues.stalls;
+            if !self.records.is_empty() && stalls.has((topic.id, *partition), clock::now()) {
+                continue;
+            }
             match self.acquire(topic, *partition).await {
                 Ok(()) => outcome = Ok(()),
                 Err(_) if !self.records.is_empty() => break,
-                Err(problem) if problem.kind.status < 503 => return Err(problem),
+                Err(problem) if !is_of_one_partition(&problem) => return Err(problem),
                 Err(problem) => outcome = outcome.or(Err(problem)),
             }
         }
@@ -141,9 +144,11 @@ impl Take<'_> {
 
     async fn acquire(&mut self, topic: &TopicView, partition: PartitionId) -> Result<(), Problem> {
         let (ask, queue) = (self.ask, key(topic, partition, self.ask.name(1)));
+        // The release after a lost answer must not hit the records of a later try.
+        let worker = Worker::draw()?;
         let command = QueueCommand::Acquire(Acquire {
             queue: queue.clone(),
-            member: self.worker.member(),
+            member: worker.member(),
             client: format!("http {}", ask.visitor.principal().user).into(),
             records_max: u32::try_from(self.max - self.records.len()).unwrap_or(1),
             bytes_max: READ_BYTES_MAX,
@@ -151,19 +156,37 @@ impl Take<'_> {
             lock_ms: self.lock_ms,
         });
         // Many may wait, few have records in memory.
-        let _turn = ask.desk.readers.acquire().await;
-        self.holds.push(queue);
-        let reply = send(&self.cores, command).await;
+        let mut turn = Some(ask.desk.readers.acquire().await);
+        self.holds.push((queue, worker));
+        let (cores, stalls) = (Rc::clone(&self.cores), &ask.desk.queues.stalls);
+        let mut sending = Box::pin(send(&cores, command));
+        let reply = if let Ok(reply) = timeout(STALL_TIME, &mut sending).await {
+            stalls.clear((topic.id, partition));
+            reply
+        } else {
+            // All readers of this broker would wait for the turn.
+            turn = None;
+            stalls.note((topic.id, partition), clock::now());
+            sending.await
+        };
         let acquired = match reply {
             Ok(QueueReply::Acquired(Ok(acquired))) if !acquired.ranges.is_empty() => acquired,
             other => {
-                self.holds.pop();
+                let hold = self.holds.pop();
+                if let Some(hold) = hold.filter(|_| other.as_ref().is_err_and(may_have_locked)) {
+                    leave(ask, hold);
+                }
                 return other.map(drop);
             }
         };
+        let turn = match turn {
+            Some(turn) => turn,
+            None => ask.desk.readers.acquire().await,
+        };
         self.lock_ms = Some(acquired.lock_ms);
-        let (place, lens) = ((self.worker, partition), Arc::clone(&self.lens));
+        let (place, lens) = ((worker, partition), Arc::clone(&self.lens));
         let opened = spawn_blocking(move || open(place, &acquired, &lens)).await;
+        drop(turn);
         let (shown, unsent) = opened.map_err(|_| Problem::new(NO_ANSWER, "the broker stops"))?;
         self.bytes += shown.iter().map(String::len).sum::<usize>();
         self.records.extend(shown);
@@ -183,7 +206,7 @@ impl Take<'_> {
         time: Duration,
     ) -> Option<PartitionId> {
         // The waits that are left at the end are cancelled.
-        let mut waits = JoinSet::new();
+        let (mut waits, begun) = (JoinSet::new(), clock::now());
         for partition in order.iter().copied().take(WAITING_MAX) {
             let cores = Rc::clone(&self.cores);
             let command = QueueCommand::AwaitWork {
@@ -197,26 +220,49 @@ impl Take<'_> {
                 )
             });
         }
-        match waits.join_next().await {
-            Some(Ok((partition, Ok(Reply::Queue(QueueReply::Woken(Ok(has_work))))))) => {
-                has_work.then_some(partition)
-            }
-            _ => {
-                sleep(ERROR_PAUSE.min(time)).await;
-                None
-            }
+        if let Some(Ok((partition, Ok(Reply::Queue(QueueReply::Woken(Ok(has_work))))))) =
+            waits.join_next().await
+        {
+            return has_work.then_some(partition);
         }
+        // A look at once would meet the same error. The other partitions may get work meanwhile.
+        let others = async {
+            while let Some(ended) = waits.join_next().await {
+                if let Ok((partition, Ok(Reply::Queue(QueueReply::Woken(Ok(true)))))) = ended {
+                    return Some(partition);
+                }
+            }
+            sleep(LOOK_PAUSE).await;
+            None
+        };
+        let left = time.saturating_sub(clock::now() - begun);
+        timeout(LOOK_PAUSE.min(left), others).await.ok().flatten()
     }
 }
 
 impl Drop for Take<'_> {
     fn drop(&mut self) {
-        for queue in self.holds.drain(..) {
-            // The client may have lost its rights. If this fails too, the locks end by themselves.
-            let (cores, member) = (self.ask.desk.cores_as_broker(), self.worker.member());
-            spawn_local(async move { send(&*cores?, QueueCommand::Leave { queue, member }).await });
+        for hold in self.holds.drain(..) {
+            leave(self.ask, hold);
         }
     }
+}
+
+/// Releases all that a worker holds in a queue.
+fn leave(ask: &Ask, (queue, worker): (QueueKey, Worker)) {
+    // The client may have lost its rights. If this fails too, the locks end by themselves.
+    let (cores, member) = (ask.desk.cores_as_broker(), worker.member());
+    spawn_local(async move { send(&*cores?, QueueCommand::Leave { queue, member }).await });
+}
+
+/// Whether other partitions may still have work. A leader may not know an added partition yet.
+fn is_of_one_partition(problem: &Problem) -> bool {
+    problem.kind.status >= 500 || problem.kind.code == UNKNOWN_PARTITION.code
+}
+
+/// Whether an `Acquire` may have been carried out although it has failed.
+fn may_have_locked(problem: &Problem) -> bool {
+    problem.kind.status >= 500 && problem.kind.code != BUSY.code
 }
 
 /// Renders the locked records. Also gives the receipts of those that cannot be decoded, or that have no room.
@@ -259,3 +305,6 @@ fn open(
     }
     (shown, unsent)
 }
+
+#[cfg(test)]
+mod tests;
