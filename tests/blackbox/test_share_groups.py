@@ -170,10 +170,13 @@ def test_accepted_records_never_return_after_a_kill_of_the_broker(stage, scenes)
     seen = []
     for line in scenes.begin("until", "killed", "last"):
         seen.append(event(line))
-        if seen[-1][:2] == ("accepted", 100):
+        if seen[-1][0] == "holds":
+            held = len(seen)
             stage.broker.kill()
             stage.broker.start()
             stage.write("killed", ["last"])
+            print(file=scenes.process.stdin, flush=True)
+    assert ("took", seen[held - 1][1]) in [one[:2] for one in seen[held:]]
     accepted = set()
     for what, offset, _ in seen:
         assert offset not in accepted, f"offset {offset} came again"

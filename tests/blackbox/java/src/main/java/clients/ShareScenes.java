@@ -44,7 +44,7 @@ public final class ShareScenes {
                     case "crowd" -> crowd(words[1], Integer.parseInt(words[2]));
                     case "judge" -> judge(words[1], Integer.parseInt(words[2]));
                     case "renew" -> renew(words[1], Integer.parseInt(words[2]));
-                    case "until" -> until(words[1], words[2]);
+                    case "until" -> until(words[1], words[2], input);
                     case "hold" -> say("held", take(worker(words[1], "explicit", 10)).iterator().next());
                     default -> tool(words[0], Arrays.copyOfRange(words, 1, words.length));
                 }
@@ -119,13 +119,19 @@ public final class ShareScenes {
         }
     }
 
-    /** Accepts records up to the one with this value, whatever happens to the broker. */
-    private static void until(String name, String last) {
+    /** Accepts records up to the one with this value, whatever happens to the broker. It holds offset 100 until a line comes. */
+    private static void until(String name, String last, BufferedReader input) throws Exception {
+        boolean hasHeld = false;
         try (KafkaShareConsumer<String, String> worker = worker(name, "explicit", 5)) {
             for (boolean isDone = false; !isDone; ) {
                 ConsumerRecords<String, String> records = take(worker);
                 for (ConsumerRecord<String, String> record : records) {
                     say("took", record);
+                    if (record.offset() == 100 && !hasHeld) {
+                        hasHeld = true;
+                        say("holds", record);
+                        input.readLine();
+                    }
                     worker.acknowledge(record, AcknowledgeType.ACCEPT);
                     isDone |= record.value().equals(last);
                 }
