@@ -487,6 +487,8 @@ impl Shard {
         }
     }
 
+    // Inside `handle`, its many arms cost every other input registers (perf/ratchet).
+    #[inline(never)]
     fn handle_timeout(&mut self, now: Now) -> Result<(), Fatal> {
         let mut has_delays = false;
         while let Some(due) = self.deadlines.pop_due(now.instant) {

@@ -391,6 +391,7 @@ impl Shard {
 
 impl Candidate {
     /// Gives the header the time that the topic or the records ask for. Returns the log-append time, if there is one.
+    #[inline(always)]
     fn stamp_time(
         &mut self,
         now: Now,

@@ -165,6 +165,7 @@ impl Shard {
         debug_assert!(delayed.timer.is_none(), "no timer outlives its partition");
     }
 
+    #[cold]
     pub(super) fn handle_delay_command(
         &mut self,
         now: Now,
