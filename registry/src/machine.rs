@@ -65,6 +65,8 @@ pub struct Registry {
     /// Bytes of all different schemas.
     bytes: usize,
     cache: RefCell<Cache>,
+    /// Whether a content defines the record type of a name. It outlives the cache, so a new table parses only what is new.
+    record_names: RefCell<BTreeMap<(Digest, String), bool>>,
 }
 
 /// A subject and the number of a version.
@@ -196,6 +198,11 @@ impl Case<'_> {
                 format!("The request needs the right to {operation} {resource}"),
             )),
         }
+    }
+
+    /// Ids and contexts are shared by all and never come back, so rights on one topic must not use them up.
+    fn require_operator(&self) -> Result<(), Fault> {
+        self.require(Operation::AlterConfigs, Resource::Cluster)
     }
 
     fn sees(&self, subject: &str) -> bool {

@@ -39,6 +39,8 @@ impl Avro {
     ) {
         let (reads, written) = (&self.nodes[own], &writer.nodes[other]);
         let (rule, what) = match (reads, written) {
+            // The list grows only by what the budget has paid for.
+            (_, Node::Union(branches)) if !comparison.spend(branches.len()) => return,
             (_, Node::Union(branches)) => {
                 return open.extend(branches.iter().map(|branch| (own, *branch, place)));
             }

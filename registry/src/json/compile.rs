@@ -19,6 +19,9 @@ use crate::language::excerpt;
 /// Bytes of an address. Each `$id` may extend the one around it.
 const ADDRESS_BYTES_MAX: usize = 1_024;
 
+/// How often the documents may be copied into the texts of nodes. Only a `$ref` into such a text makes a second copy.
+const COPIES_MAX: usize = 2;
+
 const OPAQUE: [&str; 5] = [
     "pattern",
     "unevaluatedItems",
@@ -89,8 +92,16 @@ pub(super) fn compile(root: &Value, imports: &[(&str, Value)]) -> Compiled<(Vec<
         let base = compiler.index(document, &Rc::from(name))?;
         compiler.resources.insert(name.to_owned(), (document, base));
     }
+    let size = |value: &Value| value.to_string().len();
+    let imported: usize = imports.iter().map(|(_, value)| size(value)).sum();
+    let mut room = COPIES_MAX * (size(root) + imported);
     let root = compiler.node(root)?;
     while let Some((index, keywords, base)) = compiler.queue.pop() {
+        let texts = OPAQUE.iter().chain(&["const", "enum"]);
+        let copied = texts.filter_map(|keyword| keywords.get(*keyword)).map(size);
+        room = room.checked_sub(copied.sum()).ok_or(
+            "too many $refs lead into `const`, `enum` or `unevaluated*`; move their targets to $defs",
+        )?;
         compiler.base = base;
         compiler.nodes[index] = compiler.keywords(keywords)?;
     }

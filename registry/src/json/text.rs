@@ -118,6 +118,11 @@ impl<'a> Parts<'a> {
         Self(container.get(1..).unwrap_or_default())
     }
 
+    /// Bytes behind the last part that was taken.
+    pub(super) const fn unread(&self) -> usize {
+        self.0.len()
+    }
+
     pub(super) fn members(mut self) -> impl Iterator<Item = (&'a str, &'a str)> {
         std::iter::from_fn(move || self.next().zip(self.next()))
     }

@@ -176,9 +176,12 @@ impl<'s> Walk<'s> {
 
     fn object(&mut self, object: &'s Object, value: &str, depth: usize) -> Checked<'s> {
         let (mut count, mut seen) = (0, [0_u64; WATCHED_MAX / 64]);
-        for (key, member) in Parts::of(value).members() {
+        let mut parts = Parts::of(value);
+        let mut unread = parts.unread();
+        while let Some((key, member)) = parts.next().zip(parts.next()) {
             // An alternative that fails at its first member has not read the others.
-            self.spend(key.len() + member.len())?;
+            self.spend(unread - parts.unread())?;
+            unread = parts.unread();
             let order = |name: &String| name.chars().cmp(text::characters(key));
             match object
                 .properties
@@ -206,6 +209,8 @@ impl<'s> Walk<'s> {
             }
             count += 1;
         }
+        // White space before the closing brace was read too.
+        self.spend(unread)?;
         require(
             object.count.has(count),
             "an object has too few or too many properties",

@@ -48,7 +48,7 @@ pub(super) struct Reference {
 #[derive(Debug, Default)]
 pub(super) struct Cache {
     schemas: BTreeMap<(String, Digest), Arc<Schema>>,
-    bytes: usize,
+    pub(super) bytes: usize,
 }
 
 /// The schemas below one, each behind those that it needs.
@@ -182,10 +182,12 @@ impl Registry {
             &closure.imports,
         )?);
         let mut cache = self.cache.borrow_mut();
-        if cache.bytes + schema.weight > CACHE_BYTES_MAX {
+        // A request may name a context of any length.
+        let weight = schema.weight + context.len();
+        if cache.bytes + weight > CACHE_BYTES_MAX {
             *cache = Cache::default();
         }
-        cache.bytes += schema.weight;
+        cache.bytes += weight;
         cache.schemas.insert(key, Arc::clone(&schema));
         Ok(schema)
     }

@@ -6,6 +6,7 @@
 //! Source: docs/schemas.md#rest-api.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -16,7 +17,7 @@ use crate::fault::{Fault, NO_SCHEMA, TOO_LARGE};
 use crate::language::excerpt;
 use crate::limits::LIST_BYTES_MAX;
 use crate::request::{View, Which};
-use crate::schema::Format;
+use crate::schema::{Format, Schema};
 use crate::subject::{self, DEFAULT};
 
 impl<'a> Case<'a> {
@@ -49,12 +50,12 @@ impl<'a> Case<'a> {
                 })
                 .collect());
         }
-        if page
-            .iter()
-            .map(|(_, version)| version.content.bytes)
-            .sum::<usize>()
-            > LIST_BYTES_MAX
-        {
+        // A descriptor costs the parsing of all its imports, so the count stops at the bound.
+        let room = page.iter().try_fold(LIST_BYTES_MAX, |room, found| {
+            let parsed = self.serialized(*found).map_or(0, |schema| schema.weight);
+            room.checked_sub(parsed.max(found.1.content.bytes))
+        });
+        if room.is_none() {
             return Err(Fault::new(
                 TOO_LARGE,
                 format!(
@@ -192,19 +193,23 @@ impl<'a> Case<'a> {
     }
 
     /// The schema in the format that the request asks for.
-    fn text(&self, (place, version): Found<'_>) -> String {
+    fn text(&self, found: Found<'_>) -> String {
+        self.serialized(found)
+            .and_then(|schema| Some(STANDARD.encode(schema.descriptor()?)))
+            .unwrap_or_else(|| found.1.content.text.clone())
+    }
+
+    /// The parsed schema, if the request asks for its descriptor.
+    fn serialized(&self, (place, version): Found<'_>) -> Option<Arc<Schema>> {
         let is_serialized = version.content.format == Format::Protobuf
             && self.request.parameter("format") == Some("serialized");
-        let parsed = is_serialized
+        is_serialized
             .then(|| {
                 self.registry
                     .parsed(subject::context(&place.0), &version.content)
                     .ok()
             })
-            .flatten();
-        parsed
-            .and_then(|schema| Some(STANDARD.encode(schema.descriptor()?)))
-            .unwrap_or_else(|| version.content.text.clone())
+            .flatten()
     }
 
     /// The versions whose subjects begin with the request's prefix. `:*:` stands for every context.

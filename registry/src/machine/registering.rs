@@ -91,6 +91,10 @@ impl<'a> Case<'a> {
             return Ok((self.shown(found), Vec::new()));
         }
         self.check_writable()?;
+        let context = self.context();
+        if context != subject::DEFAULT && !self.registry.highest_ids.contains_key(context) {
+            self.require_operator()?;
+        }
         self.check_room(&offer.content)?;
         let next = self
             .registry
@@ -154,20 +158,14 @@ impl<'a> Case<'a> {
         let known = same
             .or_else(|| self.find_equal(offer, Sight::Deleted))
             .map(|(_, version)| version.id);
-        let is_unambiguous = |id: &u32| {
-            self.holders_of(*id)
-                .all(|(_, version)| self.is_equal(offer, &version.content))
-        };
         Ok(known
-            .filter(is_unambiguous)
+            .filter(|id| self.may_have(offer, *id))
             .unwrap_or(registry.highest_id(self.context()) + 1))
     }
 
     fn imported(&self, offer: &Offer, id: u32, number: u32) -> Result<u32, Fault> {
-        if self
-            .holders_of(id)
-            .any(|(_, version)| !self.is_equal(offer, &version.content))
-        {
+        self.require_operator()?;
+        if !self.may_have(offer, id) {
             return Err(Fault::not_permitted(format!(
                 "Overwrite new schema with id {id} is not permitted; import into an empty context"
             )));
@@ -182,6 +180,13 @@ impl<'a> Case<'a> {
             )),
             _ => Ok(id),
         }
+    }
+
+    /// Whether the id would keep its meaning. Its rules are part of that: consumers decrypt by them.
+    fn may_have(&self, offer: &Offer, id: u32) -> bool {
+        self.holders_of(id).all(|(_, version)| {
+            version.content.extras == offer.content.extras && self.is_equal(offer, &version.content)
+        })
     }
 
     fn holders_of(&self, id: u32) -> impl Iterator<Item = Found<'a>> {
@@ -220,12 +225,12 @@ impl<'a> Case<'a> {
                 REGISTRY_BYTES_MAX,
                 "bytes",
             ),
-            (
-                registry.has_room_for(self.context()),
-                CONTEXTS_MAX,
-                "contexts",
-            ),
         ];
+        if !registry.has_room_for(self.context()) {
+            return Err(Fault::not_permitted(format!(
+                "The registry holds at most {CONTEXTS_MAX} contexts; use one that exists"
+            )));
+        }
         bounds
             .iter()
             .find(|(has_room, ..)| !has_room)

@@ -157,6 +157,9 @@ impl<'a> Case<'a> {
                 format!("Invalid mode; use one of {}", MODES.join(", ")),
             )
         })?;
+        if mode == "IMPORT" {
+            self.require_operator()?;
+        }
         let (context, name) = subject::split(self.subject);
         let is_in_scope = |other: &str| {
             subject::context(other) == context && (name.is_empty() || other == self.subject)

@@ -2,7 +2,7 @@
 //!
 //! Owns: which schemas each subject strategy allows.
 //! Never: parses a schema that no topic needs; lets a soft-deleted version or another context count.
-//! Invariants: under a full check every schema has a program, even one that cannot be parsed.
+//! Invariants: under a full check every schema has a program, even one that cannot be parsed, until the programs reach their bound.
 //! Source: docs/design/schemas.md#checks-at-produce.
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use api::schema::{
 
 use super::content::{Content, Digest};
 use super::{Found, Registry, Sight};
-use crate::limits::PROGRAMS_BYTES_MAX;
+use crate::limits::{PROGRAMS_BYTES_MAX, VERSIONS_MAX};
 use crate::subject::{self, DEFAULT};
 
 /// A program that refuses everything, for this reason.
@@ -26,7 +26,7 @@ struct Refusing(&'static str);
 /// A table that is being made.
 struct Builder<'a> {
     registry: &'a Registry,
-    programs: BTreeMap<Digest, Arc<dyn Program>>,
+    programs: BTreeMap<Digest, Option<Arc<dyn Program>>>,
     bytes: usize,
     /// The strategy `record` gives every topic with the same depth the same schemas.
     by_record: [Option<Arc<Allowed>>; 3],
@@ -71,11 +71,27 @@ impl Registry {
             let is_candidate = !version.is_deleted
                 && subject::context(&place.0) == DEFAULT
                 && subject::topic(name) == name;
-            is_candidate
-                && self
-                    .parsed(DEFAULT, &version.content)
-                    .is_ok_and(|schema| schema.has_record(name))
+            is_candidate && self.defines(&version.content, name)
         })
+    }
+
+    fn defines(&self, content: &Content, name: &str) -> bool {
+        let (mut known, key) = (
+            self.record_names.borrow_mut(),
+            (content.digest, name.to_owned()),
+        );
+        if let Some(answer) = known.get(&key) {
+            return *answer;
+        }
+        // A failure is not remembered, because a missing reference may still come.
+        let Ok(schema) = self.parsed(DEFAULT, content) else {
+            return false;
+        };
+        // Both strategies may ask about each version.
+        if known.len() >= 2 * VERSIONS_MAX {
+            known.clear();
+        }
+        *known.entry(key).or_insert(schema.has_record(name))
     }
 }
 
@@ -116,32 +132,35 @@ impl Builder<'_> {
         versions: impl Iterator<Item = Found<'v>>,
         depth: Depth,
     ) -> Arc<Allowed> {
-        let mut schemas = Vec::from_iter(versions.map(|(_, version)| Known {
-            id: version.id,
-            guid: version.content.digest,
-            program: (depth == Depth::Full).then(|| self.program(&version.content)),
+        let mut schemas = Vec::from_iter(versions.map(|(_, version)| {
+            Known {
+                id: version.id,
+                guid: version.content.digest,
+                program: (depth == Depth::Full)
+                    .then(|| self.program(&version.content))
+                    .flatten(),
+            }
         }));
         schemas.sort_by_key(|known| known.id);
         schemas.dedup_by_key(|known| known.id);
         Arc::new(Allowed { subjects, schemas })
     }
 
-    fn program(&mut self, content: &Content) -> Arc<dyn Program> {
+    /// Beyond the bound only the id is checked: the schemas of one topic must not make another refuse valid records.
+    fn program(&mut self, content: &Content) -> Option<Arc<dyn Program>> {
         let program = self.programs.entry(content.digest).or_insert_with(|| {
             if self.bytes >= PROGRAMS_BYTES_MAX {
-                return Arc::new(Refusing(
-                    "the fully checked topics have too many schemas; delete old versions",
-                ));
+                return None;
             }
             let Ok(schema) = self.registry.parsed(DEFAULT, content) else {
-                return Arc::new(Refusing(
+                return Some(Arc::new(Refusing(
                     "the registry cannot parse the schema; check only ids on this topic",
-                ));
+                )));
             };
             self.bytes += schema.weight;
-            schema
+            Some(schema)
         });
-        Arc::clone(program)
+        program.clone()
     }
 }
 

@@ -234,6 +234,112 @@ fn each_strategy_allows_the_live_versions_of_its_subjects() {
     assert_eq!(allowed(Strategy::TopicRecord), [[(4, false)], [(4, true)]]);
 }
 
+#[test]
+fn rights_on_topics_choose_no_id_and_open_no_context() {
+    let mut rig = Rig::default();
+    let rights = |_, resource: Resource<'_>| resource != Resource::Cluster;
+    for (method, address, body) in [
+        ("PUT", "/mode/a", r#"{"mode":"IMPORT"}"#),
+        (
+            "POST",
+            "/subjects/a/versions",
+            r#"{"schema":"\"int\"","id":2147483647}"#,
+        ),
+        ("POST", "/subjects/:.c:a/versions", "<int>"),
+    ] {
+        assert_eq!(rig.ask_as(&rights, (method, address), body), Err(40301));
+        rig.ask(method, address, body).unwrap();
+    }
+    rig.ask_as(&rights, ("POST", "/subjects/:.c:b/versions"), "<long>")
+        .unwrap();
+}
+
+#[test]
+fn a_schema_without_its_rules_gets_another_id() {
+    let mut rig = Rig::default();
+    let ruled = r#"{"schema":"\"int\"","ruleSet":{"domainRules":[]}}"#;
+    rig.ask("POST", "/subjects/a/versions", ruled).unwrap();
+    rig.ask("DELETE", "/subjects/a", "").unwrap();
+    assert_eq!(
+        rig.ask("POST", "/subjects/a/versions", "<int>").unwrap()["id"],
+        2
+    );
+    rig.ask("PUT", "/mode/b", r#"{"mode":"IMPORT"}"#).unwrap();
+    let bare = r#"{"schema":"\"int\"","id":1}"#;
+    assert_eq!(rig.ask("POST", "/subjects/b/versions", bare), Err(42205));
+}
+
+#[test]
+fn the_cache_counts_the_name_of_a_context() {
+    let mut rig = Rig::default();
+    let address = format!("/compatibility/subjects/:.{}:a/versions", "c".repeat(5_000));
+    rig.ask("POST", &address, "<int>").unwrap();
+    assert!(rig.registry.cache.borrow().bytes > 5_000);
+}
+
+fn topic_with(value: (Depth, Strategy)) -> [CheckedTopic; 1] {
+    [CheckedTopic {
+        id: TopicId::from_bytes([1; 16]),
+        name: "t".to_owned(),
+        rule: Rule {
+            key: (Depth::None, value.1),
+            value,
+        },
+    }]
+}
+
+#[test]
+fn a_second_table_parses_nothing_to_find_record_names() {
+    let mut rig = Rig::default();
+    let record = json!({ "schema": r#"{"type":"record","name":"R","fields":[]}"# });
+    rig.ask("POST", "/subjects/R/versions", &record.to_string())
+        .unwrap();
+    let topics = topic_with((Depth::Id, Strategy::Record));
+    drop(rig.registry.table(&topics));
+    rig.registry.cache.take();
+    assert_eq!(
+        rig.registry.table(&topics)[&topics[0].id]
+            .value
+            .schemas
+            .len(),
+        1
+    );
+    assert_eq!(rig.registry.cache.borrow().bytes, 0);
+}
+
+#[test]
+fn imports_count_towards_the_bounds_of_a_list_and_of_the_programs() {
+    let mut rig = Rig::default();
+    // The registry would drop the comment, so another one writes the records.
+    let mut write = |subject: &str, id: u32, schema: String, references: Value| {
+        let key = json!({ "keytype": "SCHEMA", "subject": subject, "version": id, "magic": 1 });
+        let value = json!({ "subject": subject, "version": id, "id": id, "schemaType": "PROTOBUF", "schema": schema, "references": references });
+        rig.write((key.to_string().into(), Some(value.to_string())));
+    };
+    write(
+        "big",
+        1,
+        format!("//{}\nmessage B {{}}", "a".repeat(1 << 20)),
+        json!([]),
+    );
+    for id in 2..35 {
+        let references = json!([{ "name": "big", "subject": "big", "version": 1 }]);
+        write(
+            "t-value",
+            id,
+            format!(r#"import "big"; message M{id} {{}}"#),
+            references,
+        );
+    }
+    let list = "/schemas?subjectPrefix=t-&format=serialized";
+    assert_eq!(rig.ask("GET", list, "").err(), Some(42209));
+    let topics = topic_with((Depth::Full, Strategy::Topic));
+    let table = rig.registry.table(&topics);
+    let schemas = &table[&topics[0].id].value.schemas;
+    let with_program = schemas.iter().filter(|known| known.program.is_some());
+    assert_eq!((schemas.len(), with_program.count()), (33, 16));
+}
+
 /// Each reads the ones before it.
 const TYPES: [&str; 4] = ["int", "long", "float", "double"];
 

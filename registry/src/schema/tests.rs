@@ -288,3 +288,40 @@ fn damaged_cases_cause_no_panic() {
         crate::foreign::schemas(&data);
     }
 }
+
+#[test]
+fn white_space_and_digits_cost_steps_for_each_alternative() {
+    let parts = [r#"{"maxProperties":2}"#; 100].join(",");
+    let schema = parsed(Format::Json, &format!(r#"{{"allOf":[{parts}]}}"#));
+    assert_eq!(flaw(&schema, b"{}"), "ok");
+    let space = " ".repeat(1_000);
+    for value in [
+        format!("{{{space}}}"),
+        format!(r#"{{{space}"a":1}}"#),
+        "1".repeat(1_000),
+    ] {
+        assert!(flaw(&schema, value.as_bytes()).contains("too many steps"));
+    }
+}
+
+#[test]
+fn the_branches_of_a_union_are_paid_for_before_they_are_listed() {
+    let branch = |at| format!(r#"{{"type":"fixed","name":"f{at}","size":1}}"#);
+    let union = format!("[{}]", Vec::from_iter((0..100).map(branch)).join(","));
+    let mut comparison = Comparison::new();
+    comparison.spend(crate::limits::COMPARISON_STEPS_MAX - 50);
+    parsed(Format::Avro, r#""int""#).compare(&parsed(Format::Avro, &union), &mut comparison);
+    assert_eq!(comparison.conflicts[0].rule, "TOO_COMPLEX");
+}
+
+#[test]
+fn references_into_a_constant_cannot_multiply_it() {
+    let pointer = |depth| format!(r##"{{"$ref":"#{}"}}"##, "/const".repeat(depth));
+    let text = format!(
+        r#"{{"allOf":[{}],"const":{{"const":{{"const":{{"const":"{}"}}}}}}}}"#,
+        Vec::from_iter((1..4).map(pointer)).join(","),
+        "a".repeat(1_000)
+    );
+    let why = Schema::parse(Format::Json, &text, &[]).unwrap_err();
+    assert!(why.contains("too many $refs"), "{why}");
+}
