@@ -12,7 +12,7 @@ use std::time::Duration;
 use api::error::{AppendError, FAULTY_RECORDS_MAX};
 use api::schema::{Allowed, Depth, Flaw, Guid, Part, Payload, Rule, Table, TopicSchemas};
 use model::batch::{BatchInfo, Record, Records};
-use model::ids::{ProducerEpoch, ProducerId, TopicId, TopicPartition};
+use model::ids::{BatchSequence, ProducerEpoch, ProducerId, TopicId, TopicPartition};
 use model::time::{Instant, Now};
 
 use crate::partition::Examined;
@@ -27,6 +27,10 @@ const REFUSAL_TIME: Duration = Duration::from_secs(2);
 const DEFERRAL_TIME: Duration = Duration::from_secs(30);
 /// Bytes of decompressed records that are kept for the next batch.
 const SCRATCH_BYTES_MAX: usize = 1 << 20;
+/// Bytes that a checked batch may inflate to. The check takes one step of the core, and its work grows with them.
+const INFLATED_BYTES_MAX: usize = 8 << 20;
+/// The ratio by which a batch may inflate beyond that, on a topic that allows large ones.
+const INFLATION_MAX: usize = 8;
 /// Allowed ids that a refusal names.
 const IDS_NAMED_MAX: usize = 10;
 
@@ -37,8 +41,8 @@ pub(crate) struct Checks {
     adopted: Option<(Arc<Table>, Instant)>,
     /// When each unknown id first came, and when that is forgotten.
     doubts: BTreeMap<(TopicId, Name), (Instant, Instant)>,
-    /// Producers whose first batch must be sent again, and when that is forgotten.
-    deferred: BTreeMap<(TopicPartition, ProducerId, ProducerEpoch), Instant>,
+    /// The batch that each producer must send again, and when that is forgotten.
+    deferred: BTreeMap<(TopicPartition, ProducerId, ProducerEpoch), (BatchSequence, Instant)>,
     scratch: Vec<u8>,
 }
 
@@ -91,16 +95,14 @@ impl Checks {
             self.deferred.len() <= REMEMBERED_MAX,
             "deferrals are bounded"
         );
-        let producer = examined.info.producer;
-        let key = producer.map(|producer| (tp, producer.id, producer.epoch));
-        let is_first = producer
-            .and_then(|producer| producer.base_sequence)
-            .is_some_and(|sequence| sequence.get() == 0);
+        let sequenced = examined.info.producer.and_then(|producer| {
+            Some(((tp, producer.id, producer.epoch), producer.base_sequence?))
+        });
         // An unknown producer may begin at any sequence, so its second batch would overtake the first.  spec: KAFKA-14312
-        if !is_first
-            && key
-                .and_then(|key| self.deferred.get(&key))
-                .is_some_and(|until| now < *until)
+        if let Some((key, sequence)) = sequenced
+            && let Some((first, until)) = self.deferred.get(&key)
+            && first.get() < sequence.get()
+            && now < *until
         {
             return Err(AppendError::SchemaPending);
         }
@@ -108,11 +110,12 @@ impl Checks {
         if self.scratch.capacity() > SCRATCH_BYTES_MAX {
             self.scratch = Vec::new();
         }
-        if let Some(key) = key.filter(|_| is_first) {
+        if let Some((key, sequence)) = sequenced {
             self.deferred.remove(&key);
             if verdict == Err(AppendError::SchemaPending) {
-                make_room(&mut self.deferred, |until| now < *until);
-                self.deferred.insert(key, now.after(DEFERRAL_TIME));
+                make_room(&mut self.deferred, |(_, until)| now < *until);
+                self.deferred
+                    .insert(key, (sequence, now.after(DEFERRAL_TIME)));
             }
         }
         verdict
@@ -135,6 +138,7 @@ impl Checks {
             bytes_max,
             ..
         } = examined;
+        let bytes_max = bytes_max.min(INFLATED_BYTES_MAX.max(INFLATION_MAX * batch.len()));
         let (mut first, mut records) = (None::<(u32, Blame<'_>)>, Vec::new());
         for (index, record) in (0..).zip(Records::open_within(
             batch,

@@ -266,3 +266,45 @@ fn a_second_batch_does_not_overtake_a_deferred_first_and_a_duplicate_is_not_chec
     adopt(&mut rig, &[]);
     assert_eq!(send(&mut rig, 1), Ok(1));
 }
+
+#[test]
+fn a_deferred_batch_of_a_forgotten_producer_is_not_overtaken() {
+    let mut rig = checked(&[("rapidmq.schema.value", "id")]);
+    adopt(&mut rig, &[7]);
+    let send = |rig: &mut Rig, sequence, value| {
+        let producer = BatchProducer {
+            id: ProducerId::new(1),
+            epoch: ProducerEpoch::new(0),
+            base_sequence: Some(BatchSequence::new(sequence)),
+        };
+        produce(
+            rig,
+            BatchBuilder::new(1).producer(producer),
+            &[NewRecord::value(1, value)],
+        )
+    };
+    assert_eq!(
+        send(&mut rig, 100, OTHER_ID),
+        Err(AppendError::SchemaPending)
+    );
+    assert_eq!(send(&mut rig, 101, GOOD), Err(AppendError::SchemaPending));
+    adopt(&mut rig, &[7, 8]);
+    assert_eq!(send(&mut rig, 100, OTHER_ID), Ok(0));
+    assert_eq!(send(&mut rig, 101, GOOD), Ok(1));
+}
+
+#[test]
+fn a_checked_batch_may_inflate_to_eight_mebibytes() {
+    let mut rig = checked(&[("rapidmq.schema.value", "id")]);
+    adopt(&mut rig, &[7]);
+    let mut send = |mebibytes: usize| {
+        let value = [GOOD, &vec![0; mebibytes << 20]].concat();
+        let mut builder = BatchBuilder::new(1).compression(Compression::Lz4);
+        builder.push(&NewRecord::value(1, &value)).unwrap();
+        let mut append = append("t", builder.build());
+        append.inspect_bytes_max = model::limits::DECOMPRESSED_BYTES_MAX;
+        offset_in(rig.ask(PartitionCommand::Append(append).into()))
+    };
+    assert!(send(8).is_err());
+    assert_eq!(send(7), Ok(0));
+}
