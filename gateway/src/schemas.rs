@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::schema::{CheckedTopic, SCHEMAS_TOPIC, Table};
+use api::schema::{CheckedTopic, Depth, SCHEMAS_TOPIC, Table, TopicSchemas};
 use api::{Problem, SurveyCommand};
 use futures_util::future::join_all;
 use model::ids::{ShardId, TopicId};
@@ -178,7 +178,15 @@ async fn hand_over(desk: &Desk) {
     }
     let table = match &old {
         Some(old) if old.position == position && old.topics == topics => Arc::clone(&old.table),
-        _ => Arc::new(schemas.machine.borrow().table(&topics)),
+        _ => {
+            let table = schemas.machine.borrow().table(&topics);
+            if table.values().any(lacks_program) && desk.may_remark() {
+                tracing::warn!(
+                    "the fully checked topics have too many schemas, so some are checked only by id: delete old versions"
+                );
+            }
+            Arc::new(table)
+        }
     };
     schemas.handed.replace((!topics.is_empty()).then(|| Handed {
         position,
@@ -194,4 +202,14 @@ async fn hand_over(desk: &Desk) {
         })
     }))
     .await;
+}
+
+fn lacks_program(topic: &TopicSchemas) -> bool {
+    [
+        (topic.rule.key.0, &topic.key),
+        (topic.rule.value.0, &topic.value),
+    ]
+    .iter()
+    .filter(|(depth, _)| *depth == Depth::Full)
+    .any(|(_, allowed)| allowed.schemas.iter().any(|known| known.program.is_none()))
 }

@@ -239,11 +239,15 @@ def test_after_a_kill_the_checks_go_on_no_id_returns_and_a_follower_only_reads(t
         assert produce(broker, "kept", b"\0\0\0\0\x09xy") is None
 
 
-def test_nothing_is_registered_in_a_topic_with_retention(tmp_path):
+@pytest.mark.parametrize("configs, fix", [
+    ({}, "cleanup.policy=compact"),
+    ({"cleanup.policy": "compact", "rapidmq.durability": "memory"}, "rapidmq.durability=disk"),
+])
+def test_nothing_is_registered_in_a_topic_that_loses_records(tmp_path, configs, fix):
     with Broker(tmp_path / "data", cores=1) as broker:
-        create(broker, "_schemas", {})
+        create(broker, "_schemas", configs)
         status, answer = Http(broker.http).ask("POST", "/subjects/a/versions", fixed(1))
-        assert status == 422 and "cleanup.policy=compact" in answer["message"]
+        assert status == 422 and fix in answer["message"]
 
 
 def test_a_subject_has_the_rights_of_its_topic_and_changes_are_audited(tmp_path):

@@ -260,18 +260,22 @@ pub(super) async fn append(
     }
 }
 
-/// A client may have made the topic with the defaults, and retention would then remove schemas.
+/// A client may have made the topic with the defaults, and retention or a crash would then remove schemas.
 async fn check_policy(desk: &Desk) -> Result<(), Problem> {
     let (cores, topic) = (desk.cores_as_broker()?, SCHEMAS_TOPIC.to_owned());
     let entries = crate::configs::entries(&cores, ConfigResource::Topic(topic)).await?;
-    let policy = entries.iter().find(|entry| entry.name == "cleanup.policy");
-    if policy
-        .and_then(|entry| entry.value.as_deref())
-        .is_some_and(|value| value.contains("delete"))
-    {
-        let detail =
-            "retention would remove schemas: set cleanup.policy=compact on the topic _schemas";
-        return Err(Problem::new(SCHEMA_REFUSED, detail));
+    for (name, harmful, safe) in [
+        ("cleanup.policy", "delete", "compact"),
+        ("rapidmq.durability", "memory", "disk"),
+    ] {
+        let entry = entries.iter().find(|entry| entry.name == name);
+        if entry
+            .and_then(|entry| entry.value.as_deref())
+            .is_some_and(|value| value.contains(harmful))
+        {
+            let detail = format!("schemas could be lost: set {name}={safe} on the topic _schemas");
+            return Err(Problem::new(SCHEMA_REFUSED, detail));
+        }
     }
     Ok(())
 }
