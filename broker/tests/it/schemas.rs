@@ -298,9 +298,9 @@ fn a_checked_batch_may_inflate_to_eight_mebibytes() {
     let mut rig = checked(&[("rapidmq.schema.value", "id")]);
     adopt(&mut rig, &[7]);
     let mut send = |mebibytes: usize| {
-        let value = [GOOD, &vec![0; mebibytes << 20]].concat();
+        let key = vec![0; mebibytes << 20];
         let mut builder = BatchBuilder::new(1).compression(Compression::Lz4);
-        builder.push(&NewRecord::value(1, &value)).unwrap();
+        builder.push(&NewRecord::keyed(1, &key, GOOD)).unwrap();
         let mut append = append("t", builder.build());
         append.inspect_bytes_max = model::limits::DECOMPRESSED_BYTES_MAX;
         offset_in(rig.ask(PartitionCommand::Append(append).into()))
