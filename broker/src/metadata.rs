@@ -31,7 +31,7 @@ mod replicas;
 pub mod restored;
 mod routes;
 pub mod settings;
-mod sides;
+pub(crate) mod sides;
 mod strength;
 pub mod telemetry;
 pub mod tokens;

@@ -55,6 +55,8 @@ pub struct Settings {
     pub ttl_ms: Option<i64>,
     /// The topic's `rapidmq.headers.enable`.
     pub obeys_headers: bool,
+    /// How long a hand-out waits for the disk, ms.
+    pub taker_ms: u64,
     /// Where dead letters go, if the group has a topic for them.
     pub dead_letters: Option<DeadLetters>,
 }
@@ -132,6 +134,8 @@ pub struct Core {
     last_errand: u64,
     /// Runs of all windows.
     runs: u64,
+    /// Queues of all boards.
+    queues: u64,
 }
 
 /// An action for the shard.
@@ -161,6 +165,8 @@ pub enum Output {
 pub struct Needs {
     /// The lowest offset that some queue has not finished; `None` if the partition has no queue.
     pub unfinished: Option<Offset>,
+    /// The same by the state in memory, which may be ahead of the side log.
+    pub unfinished_in_memory: Option<Offset>,
     /// The lowest offset whose dead letter waits.
     pub dead_letter: Option<Offset>,
 }

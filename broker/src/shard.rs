@@ -42,6 +42,7 @@ mod producer_ids;
 mod proposals;
 mod pulls;
 mod push;
+mod queue_heritage;
 mod queue_settings;
 mod queues;
 mod quotas;

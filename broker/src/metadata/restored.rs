@@ -97,6 +97,13 @@ fn restored_topic(saved: &TopicState, restoring: &Restoring) -> TopicState {
         };
     });
     if restoring.lifts_retention && !topic.is_internal {
+        if let Some(mode) = topic
+            .configs
+            .get_mut(super::sides::QUEUE_RETENTION)
+            .filter(|mode| mode.trim() == "drain")
+        {
+            "hold".clone_into(mode);
+        }
         for key in ["retention.ms", "retention.bytes"] {
             topic.configs.insert(key.to_owned(), "-1".to_owned());
         }

@@ -16,6 +16,12 @@ use rpds::VectorSync;
 
 use super::{Image, PartitionState, TopicState};
 
+/// The topic config that gives queues a say in retention.
+pub(crate) const QUEUE_RETENTION: &str = "rapidmq.queue.retention";
+
+/// The mark on a side topic that names the first partition that was added after it was made.
+pub(super) const FIRST_ADDED: &str = "rapidmq.side.first.added";
+
 /// Compaction leaves the newest segment alone, so its size bounds what a load reads in vain.
 const CONFIGS: [(&str, &str); 4] = [
     ("cleanup.policy", "compact"),
@@ -74,6 +80,15 @@ impl Image {
     #[must_use]
     pub fn side_of(&self, tp: TopicPartition) -> Option<TopicPartition> {
         self.side_topic(tp.topic).map(|_| partner(tp))
+    }
+
+    /// Whether a partition was added to a topic that had a side topic already.
+    #[must_use]
+    pub fn is_added_under_queues(&self, tp: TopicPartition) -> bool {
+        let first = self
+            .side_topic(tp.topic)
+            .and_then(|side| side.configs.get(FIRST_ADDED)?.parse::<u32>().ok());
+        first.is_some_and(|first| tp.partition.get() >= first)
     }
 
     /// The partition beside which a side partition stands; `None` for every other partition.

@@ -7,6 +7,7 @@
 //! Source: docs/design/queues.md#durability, ADR-0051.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 use api::queue::{QueueCounters, QueueError};
@@ -38,6 +39,8 @@ pub struct Board {
     pub(super) queues: BTreeMap<Arc<str>, Queue>,
     /// Queues that the next calls of `serve` look at.
     touched: BTreeSet<Arc<str>>,
+    /// The next turn begins behind this name, so that busy queues cannot starve those that sort later.
+    served_last: Arc<str>,
     /// Queues that wait for records, a read or a write.
     watching: BTreeSet<Arc<str>>,
     /// Queues with changes that no write holds.
@@ -134,10 +137,16 @@ impl Board {
         }
         let due = self.timers.iter().take_while(|(at, _)| *at <= now);
         self.touched.extend(due.map(|(_, group)| Arc::clone(group)));
-        let turn: Vec<_> = (0..SERVED_MAX)
-            .map_while(|_| self.touched.pop_first())
-            .collect();
+        let behind = self
+            .touched
+            .range::<str, _>((Excluded(&*self.served_last), Unbounded));
+        let before = self
+            .touched
+            .range::<str, _>((Unbounded, Included(&*self.served_last)));
+        let turn: Vec<_> = behind.chain(before).take(SERVED_MAX).cloned().collect();
         for group in turn {
+            self.touched.remove(&group);
+            self.served_last = Arc::clone(&group);
             self.serve_queue(cx, group);
         }
         while let Some(late) = self.answers.pop_front_if(|answer| answer.until <= now) {
@@ -255,6 +264,7 @@ impl Board {
                 .values()
                 .map(|queue| queue.needed(self.committed))
                 .min(),
+            unfinished_in_memory: self.queues.values().map(|queue| queue.window.start()).min(),
             dead_letter: letters.map(|(span, _)| span.start).min(),
         }
     }
@@ -321,6 +331,13 @@ impl Board {
         let Some(mut queue) = self.queues.remove(group) else {
             return false;
         };
+        let dropped = queue.window.sums().leaving;
+        if dropped > 0 {
+            let (topic, partition) = (cx.source.name, cx.source.tp.partition);
+            cx.core.outputs.push(Output::Alarm(format!(
+                "queue {group} of {topic}/{partition} was deleted with {dropped} dead letters that were never written"
+            )));
+        }
         queue.waiters.dismiss_idle(cx.core, |_, _| true);
         queue.waiters.dismiss_takers(cx.core, |_, _| true);
         debug_assert_eq!(queue.waiters.count(), 0, "every waiter was answered");
@@ -456,6 +473,7 @@ impl Shown {
             "the core counts this queue's runs"
         );
         core.runs = core.runs + runs - runs_before;
+        core.queues = core.queues + values[0] - before[0];
         let cells = [
             &meters.queues,
             &meters.queue_ready,

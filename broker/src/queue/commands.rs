@@ -21,6 +21,9 @@ use super::state::Queue;
 use super::window::{Phase, Window, last_of};
 use super::{Board, Context};
 
+/// Queues of one core at which a new one is refused: a few hundred MiB.
+const CORE_QUEUES_MAX: u64 = 200_000;
+
 /// Why a command is not carried out now.
 enum Stop {
     Refused(QueueError),
@@ -116,11 +119,20 @@ impl Board {
         None
     }
 
+    /// Begins the queues of an added partition at its log start.
+    pub fn inherit(&mut self, cx: &mut Context<'_>, groups: Vec<String>) {
+        debug_assert!(self.queues.is_empty(), "the side log was empty");
+        let start = cx.source.visible.log_start;
+        for group in groups.into_iter().collect::<BTreeSet<_>>() {
+            self.create(cx, &group.into(), start);
+        }
+    }
+
     /// Checks the bounds, and creates the queue.
     fn prepare(&mut self, cx: &mut Context<'_>, command: &QueueCommand) -> Result<(), Stop> {
         let Some(group) = command
             .queue()
-            .filter(|_| command.has_reply())
+            .filter(|_| command.has_reply() && !matches!(command, QueueCommand::Leave { .. }))
             .map(|queue| &queue.group)
         else {
             return Ok(());
@@ -136,12 +148,21 @@ impl Board {
         let settings = match self.touch(cx, group) {
             Some(queue) if is_worker && queue.waiters.count() >= WAITERS_MAX => return Err(busy),
             Some(queue) if is_worker => return refuse_loop(cx, group, &queue.settings),
+            Some(queue) if matches!(command, QueueCommand::Delete(_)) => {
+                return keep_letters(cx, queue);
+            }
             None if Self::is_created_by(command) => (cx.settings)(group),
             Some(_) | None => return Ok(()),
         };
         if self.queues.len() >= QUEUES_MAX {
             let what = format!(
                 "the partition has {QUEUES_MAX} queues; fix: delete those that nobody uses"
+            );
+            return Err(Stop::Refused(QueueError::LimitReached(what)));
+        }
+        if cx.core.queues >= CORE_QUEUES_MAX {
+            let what = format!(
+                "the partition's core has {CORE_QUEUES_MAX} queues; fix: delete those that nobody uses"
             );
             return Err(Stop::Refused(QueueError::LimitReached(what)));
         }
@@ -155,6 +176,11 @@ impl Board {
         } else {
             cx.source.visible.log_start
         };
+        self.create(cx, group, start);
+        Ok(())
+    }
+
+    fn create(&mut self, cx: &mut Context<'_>, group: &Arc<str>, start: Offset) {
         let queue = Queue::new(
             cx,
             Arc::clone(group),
@@ -166,7 +192,6 @@ impl Board {
         self.touch(cx, group)
             .into_iter()
             .for_each(|queue| queue.restart_at(start));
-        Ok(())
     }
 
     fn carry_out(&mut self, cx: &mut Context<'_>, origin: Origin, command: QueueCommand) {
@@ -375,6 +400,19 @@ fn refuse_loop(cx: &Context<'_>, group: &str, settings: &super::Settings) -> Res
         return Err(Stop::Refused(QueueError::Invalid(what)));
     }
     Ok(())
+}
+
+/// A deletion drops dead letters only if their group no longer wants any.
+fn keep_letters(cx: &Context<'_>, queue: &Queue) -> Result<(), Stop> {
+    let (group, waiting) = (&queue.group, queue.window.sums().leaving);
+    let Some(letters) = queue.settings.dead_letters.as_ref().filter(|_| waiting > 0) else {
+        return Ok(());
+    };
+    let what = format!(
+        "{waiting} dead letters of {group} from {}/{} are not written yet; fix: let topic {} take them, or unset the group's errors.deadletterqueue.topic.name to drop them",
+        cx.source.name, cx.source.tp.partition, letters.topic
+    );
+    Err(Stop::Refused(QueueError::LimitReached(what)))
 }
 
 fn within_log(cx: &Context<'_>, offset: Offset) -> Offset {

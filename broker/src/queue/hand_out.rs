@@ -27,6 +27,8 @@ const READ_BYTES_MAX: usize = 1 << 20;
 const READS_MAX: usize = 24;
 /// Bytes that one call reads beyond those that it hands out.
 const PASSED_BYTES_MAX: usize = 2 << 20;
+/// Decompressed bytes after which one call opens no further batch. A few stored bytes can stand for very many.
+const UNPACKED_BYTES_MAX: usize = 16 << 20;
 /// A larger batch is cut if less than a quarter of it is handed out.
 const CUT_BYTES_MIN: usize = 64 << 10;
 /// The pause before an unreadable range is tried again, ms.
@@ -41,6 +43,8 @@ struct Hand<'a> {
     /// Records that the member should get.
     wanted: u64,
     taken: u64,
+    /// Bytes that were decompressed for it.
+    unpacked: usize,
     is_closed: bool,
     acquired: Acquired,
 }
@@ -89,6 +93,7 @@ impl Queue {
             }),
             wanted: share.min(acquire.records_max.into()),
             taken: 0,
+            unpacked: 0,
             is_closed: false,
             acquired: Acquired {
                 lock_ms: ms,
@@ -120,9 +125,12 @@ impl Queue {
                 }
                 Read::Batches(batches) => {
                     read += batches.iter().map(|(_, batch)| batch.len()).sum::<usize>();
-                    next = batches
-                        .into_iter()
-                        .fold(next, |from, batch| self.offer(cx, hand, from, batch));
+                    next = batches.into_iter().try_fold(next, |from, batch| {
+                        let has_time = hand.unpacked < UNPACKED_BYTES_MAX;
+                        has_time
+                            .then(|| self.offer(cx, hand, from, batch))
+                            .ok_or(Later::Turn)
+                    })?;
                 }
             }
             debug_assert!(next > ready.start, "every read moves on");
@@ -153,7 +161,9 @@ impl Queue {
             return end;
         }
         let before = hand.taken;
-        let fates = cx.source.fates(cx.now, (&info, &batch), &self.settings);
+        let fates = cx
+            .source
+            .fates(cx.now, (&info, &batch), &self.settings, &mut hand.unpacked);
         for (span, fate) in [(from..info.base_offset, Fate::Gap)]
             .into_iter()
             .chain(fates)
@@ -175,7 +185,9 @@ impl Queue {
             }
         }
         if hand.taken > before {
-            let batch = cut(&info, batch, hand.taken - before, &hand.acquired.ranges);
+            let (taken, mut scratch) = (hand.taken - before, Vec::new());
+            let batch = cut(&info, batch, taken, &hand.acquired.ranges, &mut scratch);
+            hand.unpacked += scratch.len();
             hand.acquired.bytes += batch.len();
             hand.acquired.records.push(batch);
         }
@@ -256,7 +268,13 @@ impl Queue {
 }
 
 /// The batch as the member gets it. Ten workers do not download a large batch ten times, and nobody gets a parked record.
-fn cut(info: &BatchInfo, batch: Bytes, taken: u64, ranges: &[AcquiredRange]) -> Bytes {
+fn cut(
+    info: &BatchInfo,
+    batch: Bytes,
+    taken: u64,
+    ranges: &[AcquiredRange],
+    scratch: &mut Vec<u8>,
+) -> Bytes {
     debug_assert!(ranges.is_sorted_by(|a, b| a.last < b.first), "ranges rise");
     let is_parked = info.stage == Stage::Parked;
     if !is_parked && (batch.len() <= CUT_BYTES_MIN || taken * 4 >= info.records.into()) {
@@ -268,7 +286,7 @@ fn cut(info: &BatchInfo, batch: Bytes, taken: u64, ranges: &[AcquiredRange]) -> 
             .get(ranges.partition_point(|range| range.last < offset))
             .is_some_and(|range| range.first <= offset)
     };
-    match retain(&batch, info, &mut Vec::new(), is_taken) {
+    match retain(&batch, info, scratch, is_taken) {
         Ok(Retained::Some(mut kept)) => {
             if is_parked {
                 stamp_stage(&mut kept, Stage::Ordinary);

@@ -23,7 +23,7 @@ use super::{Context, DeadLetters, Obstacle, Output, Target};
 const LETTERS_MAX: usize = 256;
 /// Bytes of one batch, unless its only letter is larger.
 const BATCH_BYTES_MAX: usize = 512 << 10;
-/// Bytes of the source that are read for one batch, unless the first source batch is larger.
+/// Bytes of the source that are read or decompressed for one batch, unless the first source batch is larger.
 const READ_BYTES_MAX: usize = 2 << 20;
 /// What a record and each of its headers need besides their bytes, at most.
 const FRAMING_BYTES: usize = 32;
@@ -217,8 +217,7 @@ impl Bag<'_> {
                 Some(Read::Unavailable) => return false,
                 Some(Read::Batches(batches)) => {
                     for (info, batch) in &batches {
-                        read += batch.len();
-                        self.pack_from(cx, info, batch);
+                        read += batch.len() + self.pack_from(cx, info, batch);
                     }
                 }
                 Some(Read::Damaged(_)) | None => {}
@@ -234,7 +233,8 @@ impl Bag<'_> {
         true
     }
 
-    fn pack_from(&mut self, cx: &Context<'_>, info: &BatchInfo, batch: &[u8]) {
+    /// Returns the memory that decompression took.
+    fn pack_from(&mut self, cx: &Context<'_>, info: &BatchInfo, batch: &[u8]) -> usize {
         debug_assert_eq!(info.len(), batch.len(), "the header describes this batch");
         let mut scratch = Vec::new();
         for record in Records::open(batch, info, &mut scratch)
@@ -250,6 +250,7 @@ impl Bag<'_> {
                 self.pack(cx, Some(&record));
             }
         }
+        scratch.capacity()
     }
 
     /// Adds the next letter. If it does not fit, it waits for the next batch with all the others.

@@ -102,7 +102,7 @@ impl Source<'_> {
         let since = match settings.reset {
             Reset::Earliest => return Ok(self.visible.log_start),
             Reset::Latest => return Ok(end),
-            Reset::Ago(ms) => now.wall.as_millis().saturating_sub(ms).max(0),
+            Reset::Ago(ms) => self.store.trusted_wall_ms(now).saturating_sub(ms).max(0),
         };
         match self.store.find_timestamp(now, self.log, since, end) {
             TimeLookup::Found(offset, _) | TimeLookup::Damaged(offset) => Ok(offset),
@@ -146,21 +146,23 @@ impl Source<'_> {
         end.min(self.visible.log_end)
     }
 
-    /// The fates of all offsets of a batch, in order.
+    /// The fates of all offsets of a batch, in order. Adds the bytes that it decompresses to `unpacked`.
     pub(super) fn fates(
         &self,
         now: Now,
         (info, batch): (&BatchInfo, &[u8]),
         settings: &Settings,
+        unpacked: &mut usize,
     ) -> Vec<(Span, Fate)> {
         let whole = |fate| vec![(info.base_offset..info.end_offset(), fate)];
         let is_aborted = || settings.isolation == Isolation::ReadCommitted && self.is_aborted(info);
         if info.is_control || info.records == 0 || is_aborted() {
             return whole(Fate::Gap);
         }
+        let wall_ms = self.store.trusted_wall_ms(now);
         let is_over = |timestamp: i64| {
             let ttl = settings.ttl_ms.filter(|_| timestamp >= 0);
-            ttl.is_some_and(|ttl| timestamp.saturating_add(ttl) <= now.wall.as_millis())
+            ttl.is_some_and(|ttl| timestamp.saturating_add(ttl) <= wall_ms)
         };
         let is_dense = info.records > info.last_offset_delta
             && matches!(info.stage, Stage::Ordinary | Stage::Published);
@@ -177,16 +179,18 @@ impl Source<'_> {
                 .flatten();
             if is_hidden(record, info) {
                 Fate::Gap
-            } else if is_over(record.timestamp(info))
-                || own.is_some_and(|at| at <= now.wall.as_millis())
-            {
+            } else if is_over(record.timestamp(info)) || own.is_some_and(|at| at <= wall_ms) {
                 Fate::Expired
             } else {
                 Fate::Live
             }
         };
+        let mut scratch = Vec::new();
+        let fates = walk((info, batch), &mut scratch, fate_of);
+        // A failure may have emptied the buffer.
+        *unpacked += fates.as_ref().map_or(scratch.capacity(), |_| scratch.len());
         // A payload that does not decompress goes to the workers, whose delivery limit then sets it aside.
-        walk(info, batch, fate_of).unwrap_or_else(|| whole(Fate::Live))
+        fates.unwrap_or_else(|| whole(Fate::Live))
     }
 
     fn is_aborted(&self, info: &BatchInfo) -> bool {
@@ -221,8 +225,8 @@ pub(super) fn split(chunks: &Chunks) -> Vec<(BatchInfo, Bytes)> {
 }
 
 fn walk(
-    info: &BatchInfo,
-    batch: &[u8],
+    (info, batch): (&BatchInfo, &[u8]),
+    scratch: &mut Vec<u8>,
     fate_of: impl Fn(&Record<'_>) -> Fate,
 ) -> Option<Vec<(Span, Fate)>> {
     let mut fates: Vec<(Span, Fate)> = Vec::new();
@@ -231,8 +235,8 @@ fn walk(
         Some((last, same)) if *same == fate => last.end = span.end,
         Some(_) | None => fates.push((span, fate)),
     };
-    let (mut scratch, mut next) = (Vec::new(), info.base_offset);
-    for record in Records::open(batch, info, &mut scratch).ok()? {
+    let mut next = info.base_offset;
+    for record in Records::open(batch, info, scratch).ok()? {
         let record = record.ok()?;
         let offset = record.offset(info);
         debug_assert!(next <= offset, "the offsets of a batch rise");

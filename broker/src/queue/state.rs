@@ -121,9 +121,20 @@ impl Queue {
     /// The end of what may be handed out now.
     pub(super) fn reach(&self, cx: &Context<'_>) -> Offset {
         let end = cx.source.visible.upto(self.settings.isolation);
-        match self.has_too_many_runs(cx) || self.window.sums().leaving >= DEAD_LETTERS_MAX {
-            true => end.min(self.window.frontier()),
-            false => end,
+        let (start, leaving) = (self.window.start(), self.window.sums().leaving);
+        let runs = self.window.run_count();
+        // Millions of records can be ready below the frontier, and each can become a run or a letter.
+        if leaving >= 4 * DEAD_LETTERS_MAX {
+            end.min(start)
+        } else if runs >= 2 * RUNS_MAX
+            || runs > OWN_RUNS && cx.core.runs >= 2 * CORE_RUNS_MAX as u64
+        {
+            let oldest = start.checked_add(self.settings.locks_max.into());
+            end.min(self.window.frontier()).min(oldest.unwrap_or(end))
+        } else if self.has_too_many_runs(cx) || leaving >= DEAD_LETTERS_MAX {
+            end.min(self.window.frontier())
+        } else {
+            end
         }
     }
 

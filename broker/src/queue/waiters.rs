@@ -18,8 +18,6 @@ use super::{Context, Core};
 
 /// How long work is kept for a woken member, ms. It may have found work in another partition, and never come.
 const PROMISE_MS: u64 = 20;
-/// How long a hand-out waits for the disk, ms.
-const TAKER_MS: u64 = 15_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Waiters {
@@ -112,7 +110,7 @@ impl Queue {
         waiters.woken = waiters.woken.saturating_sub(1);
         waiters
             .takers
-            .push_back((origin, after_ms(cx.now, TAKER_MS), acquire));
+            .push_back((origin, after_ms(cx.now, self.settings.taker_ms), acquire));
         if waiters.takers.len() == 1 {
             self.serve_takers(cx, committed);
         }

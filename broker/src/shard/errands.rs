@@ -49,6 +49,8 @@ pub(super) enum Purpose {
     DeadLetters(super::dead_letters::Letters, model::ids::TopicId),
     /// The coordinator of a share group deletes or begins a queue.
     Chore,
+    /// An added partition asks which queues its topic has.
+    Heritage(LogId),
     /// One attempt at a guest's command.
     Relay(Origin),
     /// The errand of another broker.
@@ -307,6 +309,7 @@ impl Shard {
             Purpose::Join(log, producer) => self.joined(now, (log, producer), &answer),
             Purpose::Marker(_, marked) => self.marked(now, &marked, answer),
             Purpose::DeadLetters(letters, topic) => self.mailed(now, (letters, topic), answer),
+            Purpose::Heritage(log) => self.heritage_answered(now, log, answer),
             Purpose::Chore => self.chore_answered(now, answer),
             Purpose::Relay(origin) => self.relayed(now, origin, answer),
             Purpose::Served(asker, errand) => {

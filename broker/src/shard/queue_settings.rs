@@ -8,6 +8,8 @@
 use api::partition::Isolation;
 use model::ids::PartitionId;
 
+use super::queues::{WAIT_ALONE_MS, WAIT_IN_CLUSTER_MS};
+use super::retention::Mode;
 use crate::config::BrokerConfig;
 use crate::metadata::configs::check::{boolean, trimmed};
 use crate::metadata::configs::value::Lookup;
@@ -32,13 +34,18 @@ pub(super) fn settings_of(
     let number = |name| text(name).parse::<u32>().unwrap_or_default();
     let is_on = |name| boolean(&text(name)) == Some(true);
     let letters = Some(text("errors.deadletterqueue.topic.name")).filter(|name| !name.is_empty());
+    let (mode, reset_key) = (Mode::of(topic), "share.auto.offset.reset");
     Settings {
         lock_ms: number("share.record.lock.duration.ms"),
         locks_max: number("share.partition.max.record.locks"),
         deliveries_max: u16::try_from(number("share.delivery.count.limit"))
             .unwrap_or(u16::MAX)
             .max(2),
-        reset: reset(&text("share.auto.offset.reset")),
+        reset: match image.group_config(group, reset_key) {
+            // Retention takes what a queue has skipped for finished.
+            None if mode != Mode::Time => Reset::Earliest,
+            Some(_) | None => reset(&text(reset_key)),
+        },
         isolation: match text("share.isolation.level").as_str() {
             "read_committed" => Isolation::ReadCommitted,
             _ => Isolation::ReadUncommitted,
@@ -51,10 +58,16 @@ pub(super) fn settings_of(
             .ok()
             .filter(|ms| *ms >= 0),
         obeys_headers: boolean(&topic_text(lookup, topic, "rapidmq.headers.enable")) == Some(true),
+        taker_ms: match image.is_clustered() {
+            true => WAIT_IN_CLUSTER_MS,
+            false => WAIT_ALONE_MS,
+        },
         dead_letters: letters.map(|name| DeadLetters {
             target: target(lookup, &name, partition),
             topic: name,
-            copies_records: is_on("errors.deadletterqueue.copy.record.enable"),
+            // A drain removes the record as soon as its letter is written.
+            copies_records: mode == Mode::Drain
+                || is_on("errors.deadletterqueue.copy.record.enable"),
             takes_expired: is_on("rapidmq.expired.deadletter"),
         }),
     }
@@ -79,7 +92,7 @@ fn target(lookup: Lookup<'_>, name: &str, source: PartitionId) -> Result<Target,
             ) {
                 true => Obstacle::Uncreated,
                 false => Obstacle::Refused(format!(
-                    "topic {name} does not exist; fix: rapidmq topic create {name} --config {consent}=true"
+                    "topic {name} does not exist; fix: rapidmq topic create {name} --config {consent}=true --config rapidmq.durability=disk"
                 )),
             },
         );
@@ -89,6 +102,11 @@ fn target(lookup: Lookup<'_>, name: &str, source: PartitionId) -> Result<Target,
             "topic {name} takes no dead letters; fix: rapidmq topic alter {name} --set {consent}=true"
         );
         return Err(Obstacle::Refused(why));
+    }
+    if topic_text(lookup, topic, "rapidmq.durability") == "memory" {
+        return Err(Obstacle::Refused(format!(
+            "topic {name} could lose them in a crash; fix: rapidmq topic alter {name} --set rapidmq.durability=disk"
+        )));
     }
     let partitions = u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX);
     debug_assert!(partitions > 0, "a topic has a partition");

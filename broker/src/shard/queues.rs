@@ -7,6 +7,7 @@
 //! Source: docs/design/queues.md#in-the-shard, ADR-0051.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use api::error::{AppendError, MetadataError, PartitionError};
@@ -17,19 +18,21 @@ use model::limits::queue::WAITERS_MAX;
 use model::time::{Instant, Now};
 use storage::LogId;
 
+use super::queue_heritage::Heritage;
 use super::queue_settings::settings_of;
 use super::{Due, Output, Phase, Shard};
 use crate::coordinator::{Record, WriteId, batch_of};
 use crate::deadlines::TimerId;
 use crate::peer::{PeerOutput, Severity};
+use crate::queue::records::Replay;
 use crate::queue::{self, Board, Context, Core, Load, LoadStep, Needs, Source, Write};
 
 /// The series of the writes to side logs.
 pub(super) const SERIES: u64 = 7;
-/// How long a command waits for a load in a cluster: less than an errand may take.
-const WAIT_IN_CLUSTER: Duration = Duration::from_secs(4);
+/// How long a command waits for a load or the disk in a cluster, ms: less than an errand may take.
+pub(super) const WAIT_IN_CLUSTER_MS: u64 = 4_000;
 /// The same on a single broker, where nobody tries again for a guest.
-const WAIT_ALONE: Duration = Duration::from_secs(15);
+pub(super) const WAIT_ALONE_MS: u64 = 15_000;
 /// The pause before a side topic is asked for again.
 const PROPOSAL_PAUSE: Duration = Duration::from_millis(500);
 /// The pause before a side log that could not be read is read again.
@@ -54,6 +57,8 @@ pub(super) struct Queues {
     /// The partition and the number of each write in flight.
     writes: BTreeMap<u64, (LogId, u64)>,
     last_write: u64,
+    /// The added partitions that have asked for their queues, and are not served yet.
+    pub(super) heritages: BTreeMap<LogId, Heritage>,
     pub(super) core: Core,
 }
 
@@ -112,7 +117,8 @@ impl Shard {
             return self.reply(origin, QueueReply::Topics(Ok(self.queue_topics())));
         };
         // Without a lease, a member's departure must still free its records.
-        let located = match command.has_reply() {
+        let is_departure = matches!(command, QueueCommand::Leave { .. });
+        let located = match command.has_reply() && !is_departure {
             true => self.locate_leased(now, topic, partition),
             false => self.locate(topic, partition),
         };
@@ -373,6 +379,7 @@ impl Shard {
             Stage::Waiting | Stage::Closed(..) => {}
         }
         self.queues.writes.retain(|_, (of, _)| *of != log);
+        self.queues.heritages.remove(&log);
         self.queues.is_active = !self.queues.seats.is_empty();
         self.carry_out_queue_outputs(now, log);
     }
@@ -409,8 +416,10 @@ impl Shard {
         if let Some((command, seat)) = waiting.zip(self.queues.seats.get_mut(&log)) {
             let until = match command {
                 QueueCommand::AwaitWork { until, .. } => until,
-                _ if self.image.is_clustered() => now.instant.after(WAIT_IN_CLUSTER),
-                _ => now.instant.after(WAIT_ALONE),
+                _ if self.image.is_clustered() => {
+                    now.instant.after(Duration::from_millis(WAIT_IN_CLUSTER_MS))
+                }
+                _ => now.instant.after(Duration::from_millis(WAIT_ALONE_MS)),
             };
             seat.early.push_back((origin, command, until));
         }
@@ -426,7 +435,14 @@ impl Shard {
 
     /// Returns when the seat has work again.
     fn serve_seat(&mut self, now: Now, log: LogId, load_steps: &mut usize) -> Option<Instant> {
-        let load_due = self.load_queues(now, log, load_steps);
+        let seat = self.queues.seats.get(&log)?;
+        let heritage = match seat.stage {
+            Stage::Waiting => self.await_heritage(now, log, seat.tp),
+            Stage::Loading(_) | Stage::Served(_) | Stage::Closed(..) => ControlFlow::Continue(()),
+        };
+        let load_due = heritage
+            .break_value()
+            .unwrap_or_else(|| self.load_queues(now, log, load_steps));
         let mut again = None;
         while let Some(seat) = self
             .queues
@@ -503,9 +519,7 @@ impl Shard {
                 LoadStep::Going => *steps = left,
                 LoadStep::Waiting => return None,
                 LoadStep::Complete(replay) => {
-                    break Stage::Served(
-                        self.with_stage(now, log, |_, cx| Box::new(Board::open(cx, replay)))?,
-                    );
+                    break Stage::Served(self.open_board(now, log, replay)?);
                 }
                 LoadStep::Failed(why) => {
                     let name = self
@@ -514,7 +528,7 @@ impl Shard {
                         .map(|topic| topic.name.as_str())
                         .unwrap_or_default();
                     let why = format!(
-                        "the queues of {name}/{} are closed: {why}; fix: `rapidmq check` names the damage",
+                        "the queues of {name}/{} are closed, and its retention rests: {why}; fix: `rapidmq check` names the damage",
                         tp.partition
                     );
                     self.outputs.push_back(Output::Peer(PeerOutput::Notice(
@@ -528,6 +542,17 @@ impl Shard {
         self.queues.loading.retain(|_, of| *of != log);
         self.queues.seats.get_mut(&log)?.stage = stage;
         self.load_queues(now, log, steps)
+    }
+
+    fn open_board(&mut self, now: Now, log: LogId, replay: Replay) -> Option<Box<Board>> {
+        let heritage = self.queues.heritages.remove(&log);
+        self.with_stage(now, log, |_, cx| {
+            let mut board = Box::new(Board::open(cx, replay));
+            if let Some(Heritage::Known(groups)) = heritage {
+                board.inherit(cx, groups);
+            }
+            board
+        })
     }
 
     fn write_queues(&mut self, now: Now, log: LogId) {

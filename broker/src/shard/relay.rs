@@ -212,10 +212,9 @@ impl Shard {
             Answer::Reply(_) | Answer::Unknown if is_append(&relay.command) => {
                 self.reply(origin, PartitionReply::Appended(Err(AppendError::TimedOut)));
             }
-            // A second try would find the locks gone, and report a failure for what may have succeeded.
-            Answer::Unknown if matches!(relay.command, Command::Queue(QueueCommand::Settle(_))) => {
-                let silent = QueueError::Unconfirmed("the leader did not answer".to_owned());
-                self.reply(origin, QueueReply::Settled(Err(silent)));
+            // A second try would find the locks gone, or hand out again what was accepted in between.
+            Answer::Unknown if let Some(reply) = unconfirmed(&relay.command) => {
+                self.reply(origin, reply);
             }
             Answer::Reply(_) | Answer::Unknown | Answer::Declined => self.pause(now, origin, relay),
         }
@@ -322,4 +321,15 @@ fn is_leaderless(reply: &Reply) -> bool {
             .is_some_and(|error| *error == QueueError::Loading || error.class() == Class::Refresh),
         _ => false,
     }
+}
+
+/// The reply to a queue command whose outcome is unknown, if it may not be repeated.
+fn unconfirmed(command: &Command) -> Option<QueueReply> {
+    use QueueCommand::{Requeue, SetStart, Settle};
+    let Command::Queue(command @ (Settle(_) | Requeue { .. } | SetStart { .. })) = command else {
+        return None;
+    };
+    command.refused(QueueError::Unconfirmed(
+        "the leader did not answer".to_owned(),
+    ))
 }

@@ -13,13 +13,13 @@ use model::time::{Instant, Now};
 use storage::{LogId, SpaceLimit};
 
 use super::{Output, Shard};
+use crate::metadata::TopicState;
+use crate::metadata::sides::QUEUE_RETENTION;
 use crate::peer::{PeerOutput, Severity};
 use crate::queue::Needs;
 
 #[cfg(test)]
 mod tests;
-
-const KEY: &str = "rapidmq.queue.retention";
 
 /// Below this, retention goes on without the queues: at 5 % the broker would refuse every append, also acknowledgements.
 const HOLD_LIMIT: SpaceLimit = SpaceLimit {
@@ -34,7 +34,7 @@ const DRAIN_INTERVAL: Duration = Duration::from_secs(5);
 const ALARM_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Mode {
+pub(super) enum Mode {
     Time,
     Hold,
     Drain,
@@ -46,6 +46,18 @@ pub(super) struct Holding {
     drained: BTreeSet<LogId>,
     forget_at: Instant,
     quiet_until: Instant,
+    /// A backup runs until then. It must find the records that were unfinished at its cut.
+    pub(super) undrained_until: Option<Instant>,
+}
+
+impl Mode {
+    pub(super) fn of(topic: &TopicState) -> Self {
+        match topic.configs.get(QUEUE_RETENTION).map(|value| value.trim()) {
+            Some("drain") => Self::Drain,
+            Some("hold") => Self::Hold,
+            Some(_) | None => Self::Time,
+        }
+    }
 }
 
 impl Shard {
@@ -57,7 +69,12 @@ impl Shard {
         log: LogId,
         offered: Offset,
     ) -> Option<()> {
-        let tp = self.directory.get(log)?.tp;
+        let partition = self.directory.get(log)?;
+        let is_saved = self
+            .holding
+            .undrained_until
+            .is_some_and(|until| now.instant < until);
+        let (tp, may_drain) = (partition.tp, partition.is_delete_policy && !is_saved);
         // A record that waits has been delivered to nobody, so not even a full disk takes it.
         let most = self.delays.hold(log);
         let offered = offered.min(most);
@@ -70,20 +87,26 @@ impl Shard {
             self.holding.drained.clear();
             self.holding.forget_at = now.instant.after(DRAIN_INTERVAL);
         }
-        let mode = match topic.configs.get(KEY).map(String::as_str) {
-            Some("drain") if self.holding.drained.insert(log) => Mode::Drain,
-            Some("drain" | "hold") => Mode::Hold,
-            Some(_) | None => Mode::Time,
+        let mode = match Mode::of(topic) {
+            Mode::Drain if may_drain && self.holding.drained.insert(log) => Mode::Drain,
+            Mode::Drain | Mode::Hold => Mode::Hold,
+            Mode::Time => Mode::Time,
         };
-        let mut start = granted(mode, offered, self.queue_needs(tp));
         let is_crossed = |(free, total)| HOLD_LIMIT.is_crossed(free, total);
-        if start < offered && self.store.space().is_some_and(is_crossed) {
+        let is_full = self.store.space().is_some_and(is_crossed);
+        let mut needs = self.queue_needs(tp);
+        // A full disk refuses the side log too, so the acceptances that would free it cannot become durable.
+        if let Some(needs) = needs.as_mut().filter(|_| is_full) {
+            needs.unfinished = needs.unfinished_in_memory;
+        }
+        let mut start = granted(mode, offered, needs);
+        if start < offered && is_full {
             start = offered;
             if self.store.requested_start(log)? < offered && self.holding.quiet_until <= now.instant
             {
                 self.holding.quiet_until = now.instant.after(ALARM_INTERVAL);
                 let text = format!(
-                    "the disk is 90 % full, so retention removes records of {}/{} below offset {offered} that queues may still need; add workers or disk space, or delete the queues that nobody reads",
+                    "the disk is 90 % full, so retention removes records of {}/{} below offset {offered} that queues may still need, and may do so in other topics; add workers or disk space, or delete the queues that nobody reads",
                     topic.name, tp.partition
                 );
                 let notice = PeerOutput::Notice(Severity::Error, text);

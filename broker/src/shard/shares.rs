@@ -95,6 +95,10 @@ impl Shard {
                     .collect();
             }
             Answer::Reply(Reply::Queue(reply)) if reply.error().is_none_or(has_no_queue) => {}
+            // Dead letters wait. A client would repeat any other error until its timeout.
+            Answer::Reply(Reply::Queue(QueueReply::Deleted(Err(QueueError::LimitReached(_))))) => {
+                chores.failure = Some(GroupError::NonEmpty);
+            }
             Answer::Reply(_) | Answer::Declined | Answer::Unknown => {
                 chores.failure = Some(GroupError::NotAvailable);
             }

@@ -70,6 +70,7 @@ impl Shard {
                 ..
             } => {
                 self.store.hold_compaction(compaction_until);
+                self.holding.undrained_until = compaction_until;
                 self.hold_markers(now, markers_until);
                 // A coordinator that still loads may find a transaction that a crash left half marked.
                 let is_loaded = self.transactions.check_all().is_ok();

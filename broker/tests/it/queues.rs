@@ -7,6 +7,7 @@
 
 mod cluster;
 mod letters;
+mod losses;
 mod random;
 
 use std::time::Duration;

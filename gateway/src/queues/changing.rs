@@ -180,7 +180,9 @@ impl Lack {
             partitions: Some(1),
             replication_factor: None,
             assignment: Vec::new(),
-            configs: vec![(TAKES_DEAD_LETTERS.to_owned(), Some("true".to_owned()))],
+            configs: [(TAKES_DEAD_LETTERS, "true"), ("rapidmq.durability", "disk")]
+                .map(|(key, value)| (key.to_owned(), Some(value.to_owned())))
+                .into(),
         }];
         match cores
             .ask(TopicCommand::Create {

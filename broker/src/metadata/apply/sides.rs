@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use model::ids::{BrokerId, PartitionId, TopicId, TopicPartition};
 
 use super::super::codec::REPLICAS_MAX;
+use super::super::sides::FIRST_ADDED;
 use super::super::{Change, Image, PartitionState, TopicState};
 use super::Step;
 use super::replicas::Outcome;
@@ -37,7 +38,10 @@ impl Step {
                 first.get() as usize,
                 "the two have grown together so far"
             );
-            let side = TopicState::clone(side);
+            let mut side = TopicState::clone(side);
+            side.configs
+                .entry(FIRST_ADDED.to_owned())
+                .or_insert_with(|| first.to_string());
             self.changes.push(Change::PartitionsAdded(side.id, first));
             self.fill_side(id, side);
         }

@@ -8,6 +8,7 @@ use super::{Mode, Needs, granted};
 fn starts(needs: Option<(Option<u64>, Option<u64>)>) -> [u64; 3] {
     let needs = needs.map(|(unfinished, dead_letter)| Needs {
         unfinished: unfinished.map(Offset::new),
+        unfinished_in_memory: None,
         dead_letter: dead_letter.map(Offset::new),
     });
     [Mode::Time, Mode::Hold, Mode::Drain].map(|mode| granted(mode, Offset::new(10), needs).get())

@@ -9,7 +9,9 @@ use api::error::Class;
 use api::metadata::{ConfigChange, ConfigOp};
 use api::{Caller, ConfigCommand, Ticket};
 use broker::metadata::{Standing, TopicSpec};
+use broker::ports::Notice;
 use model::ids::{ShardId, TopicId};
+use model::time::Instant;
 
 use super::letters::{CONSENT, GROUP};
 use super::*;
@@ -178,4 +180,31 @@ fn a_new_leader_writes_waiting_dead_letters_to_another_broker_without_a_worker()
         partition: P0,
     });
     assert_eq!(replica.unwrap().high_watermark.get(), 4);
+}
+
+#[test]
+fn a_member_leaves_without_a_lease() {
+    let mut trio = trio();
+    trio.take(0, "a");
+    trio.nodes[0].is_cut = true;
+    trio.has_quorum = false;
+    trio.notify(0, Notice::Lease(Instant::ZERO));
+    trio.pass(2_100);
+    let ticket = trio.send(0, QueueCommand::Acquire(acquire("b", 1)));
+    assert!(trio.await_reply(ticket).error().is_some());
+    let (queue, member) = (key(), "a".into());
+    let ticket = trio.send(0, QueueCommand::Leave { queue, member });
+    assert_eq!(trio.await_reply(ticket), QueueReply::Left(Ok(())));
+}
+
+#[test]
+fn a_new_start_whose_outcome_is_unknown_is_not_repeated() {
+    let mut trio = trio();
+    trio.nodes[0].disk.hold = Hold::Writes;
+    let (queue, start) = (key(), Offset::new(1));
+    let reply = trio.queue(1, QueueCommand::SetStart { queue, start });
+    assert!(
+        matches!(reply.error(), Some(QueueError::Unconfirmed(_))),
+        "{reply:?}"
+    );
 }
