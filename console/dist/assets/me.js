@@ -1,0 +1,1 @@
+import{n as e}from"./rolldown-runtime.js";import{Mt as t}from"./Table.js";var n=e(t(),1),r=n.createContext(void 0),i=()=>n.useContext(r);function a(){let e=i();return t=>e?.may.includes(t)??!0}export{a as n,i as r,r as t};

@@ -1,0 +1,1 @@
+import{jt as e,w as t}from"./Table.js";var n=e(),r=({of:e})=>n.jsx(`span`,{className:e?void 0:`muted`,children:t(e)}),i={rejected:`rejected`,attempts:`out of attempts`,expired:`expired`,unknown:`unknown`};export{i as n,r as t};
