@@ -391,7 +391,7 @@ Share groups (KIP-932, KIP-1206, KIP-1222, KIP-1226) are RapidMQ's queues. They 
 - `share.partition.max.record.locks` counts the locked records, not the distance between the first and the last. One record that a member keeps holds up no other.
 - The leader of a partition keeps the state. There is no topic `__share_group_state`, and the APIs 83 to 87 between Kafka's brokers do not exist.
 - Every member gets all partitions of a topic with up to 64, and 64 or more of a larger one. `share.assignment.interval.ms` has no effect.
-- A queue begins when a member first fetches from its partition, not when the partition is assigned. `share.auto.offset.reset=latest` means the end at that moment.
+- A queue begins when a member first fetches from its partition, not when the partition is assigned. `share.auto.offset.reset=latest` means the end at that moment. On a topic that [holds or drains](queues.md#retention) the default is `earliest`.
   As in Kafka 4.4, a partition that is added to a topic of the group is read from its start.
 - A group has 1,000 members. Its id and theirs have 1,024 bytes at most. A heartbeat with an older epoch is answered with the assignment, not fenced.
 - A share session ends with its connection, or when that opens another one. The records that it holds are then available at once.
