@@ -221,9 +221,9 @@ def test_a_topic_is_made_written_searched_followed_changed_and_deleted(tab, port
 
     tab.get_by_role("link", name="Configuration").last.click()
     tab.get_by_role("button", name="Change retention.ms").click()
-    tab.get_by_label("Value").fill("soon")
+    tab.get_by_role("textbox", name="Value").fill("soon")
     expect(tab.get_by_text("RMQ-2006")).to_be_visible()
-    tab.get_by_label("Value").fill("3600000")
+    tab.get_by_role("textbox", name="Value").fill("3600000")
     expect(tab.get_by_role("cell", name="takes effect at once")).to_be_visible()
     tab.get_by_role("button", name="Apply").click()
     retention = lambda: {one["name"]: one["value"] for one in port.get("/v1/topics/desk/configs")["items"]}["retention.ms"]

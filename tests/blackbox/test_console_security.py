@@ -101,7 +101,7 @@ def test_every_tab_of_security_is_accessible_and_translated(tab):
 def test_a_user_with_few_rights_is_offered_only_what_works(tab, admin):
     log_in(tab, "billing")
     pages = tab.locator("nav.side a")
-    expect(pages).to_have_text(["Overview", "Topics", "Groups", "Events", "Security", "API"])
+    expect(pages).to_have_text(["Overview", "Topics", "Groups", "Schemas", "Queues", "Dead letters", "Events", "Security", "API"])
     for page in pages.all():
         page.click()
         settle(tab)

@@ -29,8 +29,10 @@ def produce(producer, topic):
 
 
 def test_an_idempotent_producer_writes_its_topics_until_its_role_is_revoked(secured):
-    producer = Producer(secured.create_user("ingest") | {"enable.idempotence": True})
+    login = secured.create_user("ingest")
     secured.admin("role", "grant", "producer", "--to", "ingest", "--topics", "ticks.*")
+    # The client asks for its producer id half a second after its start, and a refusal is fatal.
+    producer = Producer(login | {"enable.idempotence": True})
     assert produce(producer, "ticks.eu") is None
     assert list(producer.list_topics(timeout=30).topics) == ["ticks.eu"]
     assert [produce(producer, topic) for topic in ("orders", "ticks.new")] == [KafkaError.TOPIC_AUTHORIZATION_FAILED] * 2
