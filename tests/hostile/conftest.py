@@ -12,8 +12,8 @@ sys.path[:0] = [str(HERE), str(HERE.parent / "blackbox")]
 from broker import Broker  # noqa: E402
 
 MEBI = 1 << 20
-# The broker's configured memory, and its overhead: code, rings, metadata, allocator slack.
-REQUEST_MEMORY, TAIL_MEMORY, CACHE_MEMORY, BESIDES = 64 * MEBI, 32 * MEBI, 32 * MEBI, 96 * MEBI
+# The broker's configured memory, and its overhead: rings, metadata, allocator slack.
+REQUEST_MEMORY, TAIL_MEMORY, CACHE_MEMORY, BESIDES = 64 * MEBI, 32 * MEBI, 32 * MEBI, 40 * MEBI
 MEMORY_MAX = REQUEST_MEMORY + TAIL_MEMORY + CACHE_MEMORY + BESIDES
 
 
@@ -43,7 +43,8 @@ def hostile_broker(tmp_path):
     with Bounded(tmp_path / "data", cores=1, flags=flags) as running:
         yield running
         assert running.process.poll() is None, "the broker died"
-        peak = running.memory("VmHWM")
+        # The code of a debug build takes about 60 MiB and grows with every feature. No client has a say in that.
+        peak = running.memory("VmHWM") - running.memory("RssFile")
         print(f"peak memory {peak / MEBI:.0f} MiB of {MEMORY_MAX / MEBI:.0f} MiB, "
               f"log lines {len(running.log().splitlines())}")
         assert peak < MEMORY_MAX, f"{peak} bytes resident"
