@@ -13,7 +13,7 @@ from broker import Broker  # noqa: E402
 
 MEBI = 1 << 20
 # The broker's configured memory, and its overhead: rings, metadata, allocator slack.
-REQUEST_MEMORY, TAIL_MEMORY, CACHE_MEMORY, BESIDES = 64 * MEBI, 32 * MEBI, 32 * MEBI, 40 * MEBI
+REQUEST_MEMORY, TAIL_MEMORY, CACHE_MEMORY, BESIDES = 64 * MEBI, 32 * MEBI, 32 * MEBI, 38 * MEBI
 MEMORY_MAX = REQUEST_MEMORY + TAIL_MEMORY + CACHE_MEMORY + BESIDES
 
 
