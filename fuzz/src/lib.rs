@@ -15,6 +15,7 @@ pub mod control_frames;
 pub mod controller_message;
 pub mod coordinator_log;
 pub mod errand;
+pub mod filter;
 pub mod group_members;
 pub mod http_text;
 pub mod joining;

@@ -20,6 +20,7 @@ const TARGETS: &[Target] = &[
     ("controller_message", rapidmq_fuzz::controller_message::run),
     ("coordinator_log", rapidmq_fuzz::coordinator_log::run),
     ("errand", rapidmq_fuzz::errand::run),
+    ("filter", rapidmq_fuzz::filter::run),
     ("group_members", rapidmq_fuzz::group_members::run),
     ("http_text", rapidmq_fuzz::http_text::run),
     ("joining", rapidmq_fuzz::joining::run),

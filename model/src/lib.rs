@@ -8,6 +8,7 @@
 
 pub mod batch;
 pub mod fatal;
+pub mod filter;
 pub mod ids;
 pub mod limits;
 pub mod map;

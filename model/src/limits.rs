@@ -306,6 +306,22 @@ pub mod mirror {
     pub const UNMATCHED_KEYS_MAX: usize = 2_000_000;
 }
 
+/// Filters over records (ADR-0059). A data core runs them, so each bound limits the time of one record.
+pub mod filter {
+    /// Bytes of the text of a filter.
+    pub const TEXT_BYTES_MAX: usize = 1_024;
+    /// Conditions, operators and members of lists in one filter.
+    pub const STEPS_MAX: usize = 256;
+    /// Levels of brackets in a filter, and of objects and arrays in a value.
+    pub const LEVELS_MAX: usize = 32;
+    /// Distinct names on the paths of one filter. Each is one bit of a word.
+    pub const FIELDS_MAX: usize = 63;
+    /// Bytes of a value that a filter looks into.
+    pub const VALUE_BYTES_MAX: usize = 64 << 10;
+    /// How often a filter may walk that many bytes of escaped strings, arrays and digits, which are slow to read.
+    pub const WALKS_MAX: usize = 4;
+}
+
 /// Delayed records and schedules (ADR-0053).
 pub mod delay {
     /// Bytes of the value of an instruction header. A line of cron that lists every minute fits.

@@ -166,7 +166,7 @@ fn span_ms(text: &str) -> Option<i64> {
 }
 
 /// Milliseconds since 1970, or RFC 3339. A part of a millisecond rounds up, so that nothing comes early.
-fn time_ms(text: &str) -> Option<i64> {
+pub(crate) fn time_ms(text: &str) -> Option<i64> {
     if let Some(ms) = whole(text) {
         return Some(ms);
     }
