@@ -11,6 +11,7 @@ use model::offset::{LeaderEpoch, Offset};
 
 use crate::access::Denied;
 use crate::audit::AuditError;
+use crate::keys::{IndexError, Newest};
 use crate::metadata::Leader;
 
 /// What the caller should do about an error.
@@ -180,6 +181,15 @@ pub enum AppendError {
         /// The offset that the next record gets.
         end: Offset,
     },
+    /// The key of the append's condition has another version.
+    #[error("{newest}")]
+    KeyConflict {
+        /// What it has.
+        newest: Newest,
+    },
+    /// The condition of the append could not be judged.
+    #[error(transparent)]
+    Index(IndexError),
     /// The topic checks schemas, and the core must hear from the registry first.
     #[error(
         "the broker is looking the schema up; if this lasts, check that it has an HTTP port and that _schemas has a leader"
@@ -223,6 +233,9 @@ pub enum ReadError {
     /// The consumer should fetch from this broker. Only a fetch with a rack gets this answer.  spec: KIP-392
     #[error("broker {0} serves this consumer")]
     Referred(BrokerId),
+    /// The read needs the key index.
+    #[error(transparent)]
+    Index(IndexError),
 }
 
 /// Why records were not deleted.

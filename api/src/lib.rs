@@ -22,6 +22,7 @@ pub mod error;
 pub mod fault;
 pub mod group;
 pub mod invitation;
+pub mod keys;
 pub mod levels;
 pub mod login;
 pub mod metadata;

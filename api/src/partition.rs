@@ -18,6 +18,7 @@ use smallvec::SmallVec;
 
 use crate::delay::{DelayCommand, DelayError, Waitlist};
 use crate::error::{AppendError, DeleteRecordsError, PartitionError, ReadError};
+use crate::keys::{Expects, KeyCommand};
 use crate::metadata::TopicKey;
 use crate::mirror::Place;
 use crate::transaction::{Identity, Membership};
@@ -58,10 +59,12 @@ pub enum PartitionCommand {
     Place(Place),
     /// Follow the log start of a mirror's source, even in a compacted topic.  Reply: [`PartitionReply::RecordsDeleted`].
     Trim(DeleteRecords),
-    /// Append one batch if the log ends where the writer expects.  Reply: [`PartitionReply::Appended`].
+    /// Append one batch if a condition holds.  Reply: [`PartitionReply::Appended`].
     AppendIf(Box<AppendIf>),
     /// List or cancel delayed records.  Reply: [`PartitionReply::Waiting`] or [`PartitionReply::Cancelled`].
     Delay(DelayCommand),
+    /// Read the newest records of keys.  Reply: [`PartitionReply::Fetched`].
+    Key(Box<KeyCommand>),
 }
 
 /// Replies to partition commands.
@@ -107,6 +110,7 @@ impl PartitionCommand {
             Self::AppendIf(one) => (&one.append.topic, one.append.partition),
             Self::Place(place) => (&place.topic, place.partition),
             Self::Delay(command) => (&command.topic, command.partition),
+            Self::Key(command) => (&command.topic, command.partition),
         };
         Route::Partition(topic, partition)
     }
@@ -118,7 +122,7 @@ impl PartitionCommand {
             Self::Append(_) | Self::AppendIf(_) | Self::Place(_) => {
                 PartitionReply::Appended(Err(error.into()))
             }
-            Self::Fetch(_) => PartitionReply::Fetched(Err(error.into())),
+            Self::Fetch(_) | Self::Key(_) => PartitionReply::Fetched(Err(error.into())),
             Self::CancelFetch { .. } => return None,
             Self::ListOffset(_) => PartitionReply::Offset(Err(error.into())),
             Self::EpochEnd(_) => PartitionReply::EpochEnd(Err(error.into())),
@@ -192,8 +196,8 @@ pub struct Append {
 pub struct AppendIf {
     /// The append. Its batch has no producer id.
     pub append: Append,
-    /// The offset that its first record must get.
-    pub end: Offset,
+    /// The condition.
+    pub expects: Expects,
 }
 
 /// Writes the marker that ends a producer's transaction in one partition.

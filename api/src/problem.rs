@@ -410,6 +410,22 @@ problems! {
     SCHEMA_REFUSED = "RMQ-8205" 422 "the registry does not take this",
         "the schema or the setting is invalid, or a mode, a reference or a bound forbids the change",
         "correct what the detail names";
+    /// The key has no value.
+    UNKNOWN_KEY = "RMQ-8401" 404 "the key has no value",
+        "it was never written, it was deleted, retention has taken it, or its producer chose another partition",
+        "`rapidmq kv watch TOPIC --snapshot` lists the keys with their partitions";
+    /// The condition on a key does not hold.
+    KEY_CHANGED = "RMQ-8402" 412 "the key does not have the expected version",
+        "somebody else has written it; nothing of this request was stored",
+        "read the key again, and decide anew with the offset that the read gives";
+    /// The topic has no key index.
+    NO_KEY_INDEX = "RMQ-8403" 409 "the topic has no key index",
+        "reads by key and conditions on a key need one",
+        "rapidmq topic alter TOPIC --set rapidmq.keys.index=true";
+    /// The key index is not ready.
+    KEYS_LOADING = "RMQ-8404" 503 "the key index is not ready",
+        "a new leader reads its log first, and so does one whose index is behind; nothing of this request was stored",
+        "try again in a second";
 }
 
 /// One occurrence of a problem.

@@ -66,6 +66,7 @@ pub fn can_travel(command: &Command) -> bool {
             | Partition::ListOffset(_)
             | Partition::DeleteRecords(_)
             | Partition::Delay(_)
+            | Partition::Key(_)
             | Partition::EndTransaction(_),
         )
         | Command::Group(

@@ -17,6 +17,7 @@ pub mod delay;
 pub mod errand;
 pub mod group;
 pub mod handover;
+pub mod keys;
 pub mod login;
 pub mod metadata;
 pub mod partition;

@@ -17,6 +17,7 @@ mod goals;
 mod headers;
 pub mod image;
 mod internal;
+mod keys;
 pub mod levels;
 pub mod membership;
 mod mirrors;

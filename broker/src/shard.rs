@@ -28,6 +28,7 @@ mod guard;
 mod handover;
 mod heal;
 mod inherited;
+mod keys;
 mod lead;
 mod leaders;
 mod levels;
@@ -217,6 +218,10 @@ enum Due {
     Delay(LogId),
     /// Partitions with delayed records have their turns.
     Delays,
+    /// A key index has unfinished work.
+    Key(LogId),
+    /// Key indexes have their turns.
+    Keys,
     /// The orderly stop begins.
     Stop,
 }
@@ -245,6 +250,9 @@ pub struct Shard {
     deadlines: Deadlines<Due>,
     retries: Retries,
     delays: delays::Delays,
+    keys: keys::Keys,
+    /// The machines that follow a log. One number stands for all, so that other topics pay one branch.
+    log_watchers: usize,
     proposals: Proposals,
     producer_ids: ProducerIds,
     quotas: Rc<Ledger>,
@@ -305,6 +313,8 @@ impl Shard {
             deadlines: Deadlines::default(),
             retries: Retries::default(),
             delays: delays::Delays::default(),
+            keys: keys::Keys::default(),
+            log_watchers: 0,
             routes: None,
             departures: Departures::default(),
             proposals: Proposals::default(),
@@ -485,6 +495,7 @@ impl Shard {
             PartitionCommand::AppendIf(conditional) => self.append_if(now, origin, *conditional),
             PartitionCommand::Place(place) => self.place_run(now, origin, place),
             PartitionCommand::Delay(command) => self.handle_delay_command(now, origin, &command),
+            PartitionCommand::Key(command) => self.handle_key_command(now, origin, command),
         }
     }
 
@@ -492,6 +503,7 @@ impl Shard {
     #[inline(never)]
     fn handle_timeout(&mut self, now: Now) -> Result<(), Fatal> {
         let mut has_delays = false;
+        let mut has_keys = false;
         while let Some(due) = self.deadlines.pop_due(now.instant) {
             match due {
                 Due::Fetch(log, origin) => self.expire_fetch(now, log, origin),
@@ -510,11 +522,16 @@ impl Shard {
                 Due::Queue(log) => self.expire_queue_timer(log),
                 Due::Delay(log) => self.expire_delay(log),
                 Due::Delays => has_delays = true,
+                Due::Key(log) => self.expire_key_timer(log),
+                Due::Keys => has_keys = true,
                 Due::Stop => self.begin_stop(now),
             }
         }
         if has_delays {
             self.run_delays(now);
+        }
+        if has_keys {
+            self.run_keys(now);
         }
         debug_assert!(
             self.marker_hold.is_none() || !self.deadlines.is_empty(),

@@ -141,6 +141,7 @@ fn partition_reply(
             false => Ok(()),
         }),
         PartitionCommand::Delay(command) => command.wish.refused(PartitionError::NotLeader.into()),
+        PartitionCommand::Key(_) => PartitionReply::Fetched(Err(PartitionError::NotLeader.into())),
         PartitionCommand::Place(_) | PartitionCommand::AppendIf(_) => {
             PartitionReply::Appended(Err(AppendError::DiskFull))
         }

@@ -72,6 +72,11 @@ impl Answer {
         self
     }
 
+    pub(crate) fn with_value(mut self, name: HeaderName, value: HeaderValue) -> Self {
+        self.headers.push((name, value));
+        self
+    }
+
     pub(crate) fn with_cookie(mut self, cookie: String) -> Self {
         if let Ok(mut value) = HeaderValue::try_from(cookie) {
             value.set_sensitive(true);

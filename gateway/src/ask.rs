@@ -41,6 +41,8 @@ pub(crate) struct Ask {
     pub(crate) last_event: String,
     /// The condition of a write.
     pub(crate) if_match: Option<String>,
+    /// The condition that a key has no value, or the versions that a reader has.
+    pub(crate) if_none_match: Option<String>,
 }
 
 impl Ask {

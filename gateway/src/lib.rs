@@ -38,6 +38,7 @@ mod guard;
 pub mod health;
 mod history;
 mod invitations;
+mod keys;
 pub mod kit;
 mod list;
 mod metrics;

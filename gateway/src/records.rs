@@ -6,6 +6,7 @@
 //! once.
 //! Source: docs/design/gateway.md#records.
 
+pub(crate) mod conditions;
 mod filter;
 mod following;
 mod hub;
@@ -23,9 +24,10 @@ pub(crate) use hub::Hub;
 pub(crate) use lens::Lens;
 pub(crate) use reading::{ANSWER_BYTES, Cursor, wait, write as write_cursor};
 pub(crate) use reading::{PARAMETERS as READ, Reading, UNPACKED_BYTES_MAX, fetch, parse, read};
+pub(crate) use reading::{newest, snapshot};
 pub(crate) use searching::{PARAMETERS as SEARCH, search};
 pub(crate) use value::bytes as value_bytes;
-pub(crate) use writing::{PARAMETERS as WRITE, Ready, store, write, write_lines};
+pub(crate) use writing::{PARAMETERS as WRITE, Ready, choose, store, write, write_lines};
 
 /// For the fuzzer: applies a filter to a record, and round-trips a cursor and a value.
 ///
@@ -44,6 +46,7 @@ pub(crate) fn check(filter: &str, cursor: &str, value: &[u8]) {
             filter.takes(&record);
         }
     }
+    conditions::version(Some(cursor), None).ok();
     if let Ok(cursor) = parse(cursor) {
         let again = parse(&reading::write(&cursor)).ok();
         assert_eq!(again, Some(cursor), "a cursor is read as it was written");

@@ -43,7 +43,12 @@ const SURVEY_TIME_MAX: Duration = Duration::from_secs(1);
 const RECORDS: &str = "/v1/topics/{}/records";
 
 /// The paths of steady traffic, which must not cause a survey each.
-const TRAFFIC: [&str; 3] = [RECORDS, "/v1/queues/{}/{}/take", "/v1/queues/{}/{}/settle"];
+const TRAFFIC: [&str; 4] = [
+    RECORDS,
+    "/v1/kv/{}/{}",
+    "/v1/queues/{}/{}/take",
+    "/v1/queues/{}/{}/settle",
+];
 
 /// Upgrades a request to a WebSocket. It is passed in because sockets call the routes.
 type OpenSocket = fn(Rc<Visitor>, Request<Incoming>) -> Result<Response<Sent>, Problem>;
@@ -177,10 +182,8 @@ async fn serve(
         content_type: text(&head.headers, CONTENT_TYPE).to_ascii_lowercase(),
         headers: of_record(&head.headers),
         last_event: text(&head.headers, HeaderName::from_static("last-event-id")),
-        if_match: head
-            .headers
-            .contains_key(IF_MATCH)
-            .then(|| text(&head.headers, IF_MATCH)),
+        if_match: condition(&head.headers, IF_MATCH),
+        if_none_match: condition(&head.headers, IF_NONE_MATCH),
     };
     if ask.content_type.starts_with(NDJSON) && route.path == RECORDS && route.method == Method::POST
     {
@@ -265,6 +268,7 @@ pub(crate) fn inside(
         headers: Vec::new(),
         last_event: String::new(),
         if_match: None,
+        if_none_match: None,
     };
     Ok((route, ask))
 }
@@ -312,6 +316,13 @@ fn of_record(headers: &HeaderMap) -> Vec<(String, String)> {
         Some((name.to_owned(), value.to_str().ok()?.to_owned()))
     });
     own.collect()
+}
+
+/// All lines of a conditional header as one list. An unreadable one counts too, so that no condition is dropped.
+fn condition(headers: &HeaderMap, name: HeaderName) -> Option<String> {
+    let lines = headers.get_all(name).iter();
+    let lines: Vec<&str> = lines.map(|line| line.to_str().unwrap_or("?")).collect();
+    (!lines.is_empty()).then(|| lines.join(","))
 }
 
 fn text(headers: &HeaderMap, name: HeaderName) -> String {

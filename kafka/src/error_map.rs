@@ -262,6 +262,8 @@ pub(crate) fn append(error: &AppendError) -> Code {
         AppendError::InvalidRecord(_)
         | AppendError::KeylessRecords(_)
         | AppendError::WrongSchema { .. }
+        | AppendError::KeyConflict { .. }
+        | AppendError::Index(_)
         | AppendError::Conflict { .. } => Code::InvalidRecord,
         AppendError::InvalidTimestamp { .. } => Code::InvalidTimestamp,
         AppendError::OutOfOrder { .. } => Code::OutOfOrderSequenceNumber,
@@ -285,7 +287,7 @@ pub(crate) fn read(error: &ReadError) -> Code {
     match error {
         ReadError::Partition(error) => partition_read(error),
         ReadError::OutOfRange { .. } => Code::OffsetOutOfRange,
-        ReadError::OffsetNotAvailable => Code::OffsetNotAvailable,
+        ReadError::OffsetNotAvailable | ReadError::Index(_) => Code::OffsetNotAvailable,
         ReadError::Damaged { .. } => Code::KafkaStorageError,
         // The response names the broker in a field of its own.
         ReadError::Referred(_) => Code::None,

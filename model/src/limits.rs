@@ -359,3 +359,27 @@ pub mod delay {
     /// Records in one list.
     pub const LISTED_MAX: u32 = 1_000;
 }
+
+/// The key index (ADR-0057).
+pub mod keys {
+    use std::time::Duration;
+
+    /// Keys in the tables of one core, at most 48 bytes each. Beyond it those that were written longest ago leave.
+    pub const CORE_KEYS_MAX: usize = 1_000_000;
+    /// Bytes of the filters of one core: 8 million records at full precision. With the tables, that is 64 MiB.
+    pub const CORE_FILTER_BYTES_MAX: usize = 16 << 20;
+    /// Records with a key in one block. Their filter has 8 KiB.
+    pub const BLOCK_KEYS: usize = 4_096;
+    /// Bytes of the records of one block. A key that has left the table costs a read of its block.
+    pub const BLOCK_BYTES: usize = 512 << 10;
+    /// Offsets that a new leader reads first.
+    pub const WINDOW_OFFSETS: u64 = 1_024;
+    /// Bytes that one job reads in one round. The round ends after the partition that has spent as much.
+    pub const ROUND_BYTES_MAX: usize = 256 << 10;
+    /// What it costs to index a record, as bytes of that budget.
+    pub const RECORD_COST_BYTES: usize = 256;
+    /// Reads and conditional appends that wait for the indexes of one core.
+    pub const REQUESTS_MAX: usize = 4_096;
+    /// How long such a request may wait. An errand lasts longer, so a relayed append learns that it was not written.
+    pub const WAIT_MAX: Duration = Duration::from_secs(3);
+}

@@ -17,6 +17,7 @@ use crate::delay::DelayError;
 use crate::error::{
     AppendError, DeleteRecordsError, GroupError, MetadataError, PartitionError, ReadError,
 };
+use crate::keys::IndexError;
 use crate::queue::QueueError;
 
 impl From<&MetadataError> for &'static Kind {
@@ -87,6 +88,8 @@ impl From<&AppendError> for &'static Kind {
             AppendError::StoredBytes => LIMIT_REACHED,
             AppendError::Mirrored => MIRRORED,
             AppendError::Conflict { .. } => super::CONDITION_FAILED,
+            AppendError::KeyConflict { .. } => super::KEY_CHANGED,
+            AppendError::Index(error) => error.into(),
             AppendError::SchemaPending => super::SCHEMA_PENDING,
         }
     }
@@ -99,6 +102,16 @@ impl From<&ReadError> for &'static Kind {
             ReadError::OutOfRange { .. } => OUT_OF_RANGE,
             ReadError::OffsetNotAvailable | ReadError::Referred(_) => NOT_LEADER,
             ReadError::Damaged { .. } => DAMAGED,
+            ReadError::Index(error) => error.into(),
+        }
+    }
+}
+
+impl From<&IndexError> for &'static Kind {
+    fn from(error: &IndexError) -> Self {
+        match error {
+            IndexError::Off => super::NO_KEY_INDEX,
+            IndexError::Behind => super::KEYS_LOADING,
         }
     }
 }

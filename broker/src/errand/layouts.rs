@@ -21,6 +21,7 @@ use api::group::{
     Commit, Committed, CommittedQuery, GroupCommand, GroupReply, GroupState, GroupView, MemberKey,
     MemberView, OffsetToCommit, Position,
 };
+use api::keys::{Expects, IndexError, KeyCommand, KeyWish, Newest, Version};
 use api::metadata::{BrokerEndpoint, Leader, ListenerEndpoint, TopicKey};
 use api::partition::{
     Acks, Append, AppendIf, Appended, DeleteRecords, EndTransaction, Fetch, Fetched, HeaderFound,
@@ -116,7 +117,8 @@ structs! {
     }
     ListOffset { topic, partition, leader_epoch, isolation, query }
     DeleteRecords { topic, partition, before }
-    AppendIf { append, end }
+    AppendIf { append, expects }
+    KeyCommand { topic, partition, wish }
     DelayCommand { topic, partition, wish }
     Waitlist { first, records, schedules }
     Waiting { offset, due_ms, arrival_ms, key, value, value_bytes, schedule }
@@ -165,7 +167,7 @@ enums! {
     HeaderFound { 0 Believed, 1 Right, 2 Corrected }
     PartitionCommand {
         0 Append(one), 1 Fetch(one), 2 CancelFetch { topic, partition, ticket }, 3 ListOffset(one),
-        4 DeleteRecords(one), 5 EndTransaction(one), 18 Delay(one), 24 AppendIf(one); _ => NO_LAYOUT
+        4 DeleteRecords(one), 5 EndTransaction(one), 6 Key(one), 18 Delay(one), 24 AppendIf(one); _ => NO_LAYOUT
     }
     PartitionReply {
         0 Appended(one), 1 Fetched(one), 2 Offset(one), 3 RecordsDeleted(one), 4 TransactionEnded(one),
@@ -201,15 +203,21 @@ enums! {
         0 Partition(one), 1 TooLarge { bytes, limit }, 2 LargerThanSegment { bytes }, 3 InvalidRecord(one),
         4 KeylessRecords(one), 5 InvalidTimestamp { timestamp, records }, 6 OutOfOrder { expected, got },
         7 ProducerFenced, 8 Transaction(one), 9 InternalTopic, 10 NotEnoughReplicas, 11 NotEnoughReplicasAfterAppend,
-        12 CoordinatorFenced, 13 TimedOut, 14 StoredBytes, 15 Mirrored, 16 DiskFull,
+        12 CoordinatorFenced, 13 TimedOut, 14 StoredBytes, 15 Mirrored, 16 DiskFull, 17 KeyConflict { newest }, 18 Index(one),
         35 Conflict { end }, 36 SchemaPending, 37 WrongSchema { why, records };
         Self::Batch(error) => Self::InvalidRecord(error.to_string())
     }
     ReadError {
-        0 Partition(one), 1 OutOfRange { offset, log_start, log_end }, 2 OffsetNotAvailable, 3 Damaged { offset };
+        0 Partition(one), 1 OutOfRange { offset, log_start, log_end }, 2 OffsetNotAvailable, 3 Damaged { offset },
+        4 Index(one);
         Self::Referred(_) => NO_LAYOUT
     }
     DeleteRecordsError { 0 Read(one), 1 Policy, 2 InternalTopic, 3 Waiting(one) }
+    KeyWish { 0 One(one), 1 Snapshot(one) }
+    Expects { 0 End(one), 1 Key { key, version } }
+    Version { 0 None, 1 Any, 2 At(one) }
+    Newest { 0 None, 1 At(one), 2 Undecided(one) }
+    IndexError { 0 Off, 1 Behind }
     DelayWish { 0 List(one), 1 Cancel(one) }
     DelayError { 0 Partition(one), 1 NotWaiting(one), 2 TooLate(one), 3 TooManyCancelled(one), 4 Stalled(one) }
     GroupError {

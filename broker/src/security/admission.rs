@@ -288,6 +288,7 @@ impl State {
                 (&one.append.topic, Operation::Write)
             }
             Command::Partition(PartitionCommand::Fetch(fetch)) => (&fetch.topic, Operation::Read),
+            Command::Partition(PartitionCommand::Key(one)) => (&one.topic, Operation::Read),
             Command::Queue(api::QueueCommand::Acquire(acquire)) => {
                 (&acquire.queue.topic, Operation::Read)
             }

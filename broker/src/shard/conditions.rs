@@ -1,36 +1,48 @@
 //! Appends with a condition.
 //!
-//! Owns: the comparison of the log's end with what the writer expects.
-//! Never: holds such an append back, because the log could grow between the comparison and the append.
+//! Owns: the comparison of the log's end with what the writer expects. The key index judges the other condition.
+//! Never: holds an append back after its condition was judged, because the log could grow meanwhile.
 //! Invariants: a conflict leaves no trace in the log.
-//! Source: docs/design/schemas.md#conditional-appends.
+//! Source: docs/design/schemas.md#conditional-appends, docs/design/keys.md#conditions.
 
 use api::Origin;
-use api::error::{AppendError, PartitionError};
-use api::partition::AppendIf;
+use api::error::AppendError;
+use api::keys::Expects;
+use api::partition::{Append, AppendIf};
 use model::time::Now;
+use storage::LogId;
 
 use super::Shard;
 
 impl Shard {
     #[cold]
     pub(super) fn append_if(&mut self, now: Now, origin: Origin, conditional: AppendIf) {
+        let AppendIf { append, expects } = conditional;
         debug_assert_eq!(
-            conditional.append.info.len(),
-            conditional.append.batch.len(),
+            append.info.len(),
+            append.batch.len(),
             "the header describes this batch"
         );
-        match self.check_condition(now, &conditional) {
-            Ok(()) => self.append(now, origin, conditional.append),
-            Err(error) => self.refuse_append(origin, error),
+        let log = match self.locate_conditional(now, &append) {
+            Ok(log) => log,
+            Err(error) => return self.refuse_append(origin, error),
+        };
+        let Some(end) = self.store.bounds(log).map(|bounds| bounds.log_end) else {
+            model::invariant!("a leader has a log");
+        };
+        match expects {
+            Expects::End(expected) if expected == end => self.append(now, origin, append),
+            Expects::End(_) => {
+                self.meters.conflicts.add(1);
+                self.refuse_append(origin, AppendError::Conflict { end });
+            }
+            Expects::Key { key, version } => {
+                self.append_if_key(now, (log, origin), (key, version), append);
+            }
         }
     }
 
-    fn check_condition(
-        &self,
-        now: Now,
-        AppendIf { append, end }: &AppendIf,
-    ) -> Result<(), AppendError> {
+    fn locate_conditional(&self, now: Now, append: &Append) -> Result<LogId, AppendError> {
         // A transaction's batch may wait for its coordinator, and a retry of any sequence would meet its own records.
         if append.info.producer.is_some() {
             return Err(AppendError::InvalidRecord(
@@ -42,14 +54,6 @@ impl Shard {
             self.directory.get(log).is_some(),
             "only the leader knows where the log ends"
         );
-        match self
-            .store
-            .bounds(log)
-            .ok_or(PartitionError::NotLeader)?
-            .log_end
-        {
-            found if found == *end => Ok(()),
-            found => Err(AppendError::Conflict { end: found }),
-        }
+        Ok(log)
     }
 }

@@ -1,4 +1,4 @@
-//! Answers of coordinators that wait until the followers confirm the leadership.
+//! Answers of coordinators and of key indexes that wait until the followers confirm the leadership.
 //!
 //! A leader can be deposed within its lease. Its stale state would then fence a live producer, or give a consumer old offsets.
 //!
@@ -56,6 +56,37 @@ impl Shard {
         let Some((refusal, log, epoch)) = self.doubt(origin, &reply) else {
             return self.reply(origin, reply);
         };
+        self.hold_answer(now, (log, epoch, origin), reply, refusal);
+    }
+
+    /// Sends an answer that must reflect every acknowledged write, which a deposed leader's would not.
+    pub(super) fn reply_as_leader(
+        &mut self,
+        now: Now,
+        (log, origin): (LogId, Origin),
+        reply: Reply,
+        refusal: Reply,
+    ) {
+        let partition = self.directory.get(log);
+        debug_assert!(partition.is_some(), "only a leader answers");
+        // Below the minimum ISR no followers can confirm. The answer then rests on the controller's lease.
+        let can_confirm = self
+            .directory
+            .replicated(log)
+            .is_some_and(|one| one.leader.has_min_isr());
+        match partition.filter(|_| can_confirm) {
+            Some(one) => self.hold_answer(now, (log, one.leader_epoch, origin), reply, refusal),
+            None => self.reply(origin, reply),
+        }
+    }
+
+    fn hold_answer(
+        &mut self,
+        now: Now,
+        (log, epoch, origin): (LogId, LeaderEpoch, Origin),
+        reply: Reply,
+        refusal: Reply,
+    ) {
         debug_assert!(
             self.peers.is_active,
             "the end of a round releases the answer"

@@ -60,10 +60,6 @@ struct LeadersLog<'a> {
 }
 
 impl Delays {
-    pub(super) fn is_used(&self) -> bool {
-        !self.partitions.is_empty()
-    }
-
     /// Checks a batch whose records have instructions, and parks it if one of them waits.
     #[cold]
     pub(super) fn admit(
@@ -151,6 +147,7 @@ impl Shard {
             is_stalled: false,
         };
         self.delays.partitions.insert(log, Box::new(delayed));
+        self.log_watchers += 1;
         self.wake_delays(log);
     }
 
@@ -159,6 +156,7 @@ impl Shard {
         let Some(mut delayed) = self.delays.partitions.remove(&log) else {
             return;
         };
+        self.log_watchers -= 1;
         delayed.timers.abandon(error);
         self.delays.ready.retain(|ready| *ready != log);
         self.report_delays(&mut delayed, Census::default(), Next::Never);

@@ -167,9 +167,16 @@ impl Shard {
     /// Queues the fetches that wait for a higher watermark.
     pub(super) fn wake_readers(&mut self, log: LogId) {
         self.queue_fetches(log, |need| need == FetchNeed::Data);
-        if self.delays.is_used() {
-            self.wake_delays(log);
+        if self.log_watchers > 0 {
+            self.wake_watchers(log);
         }
+    }
+
+    /// Gives a turn to the machines that follow a log.
+    #[inline(never)]
+    fn wake_watchers(&mut self, log: LogId) {
+        self.wake_delays(log);
+        self.wake_keys(log);
     }
 
     /// Queues every fetch: its range or epoch may not be right any more.
@@ -182,7 +189,7 @@ impl Shard {
         self.queue_fetches(log, |need| need == FetchNeed::Device);
         self.queue_lookups(log);
         self.resume_streams(log);
-        self.wake_delays(log);
+        self.wake_watchers(log);
         self.groups.handle_readable(log);
         self.transactions.handle_readable(log);
     }

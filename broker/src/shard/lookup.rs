@@ -102,6 +102,7 @@ impl Shard {
         self.advance_leader(now, log);
         self.answer_deletions(log);
         self.wake_all_readers(log);
+        self.wake_keys(log);
     }
 
     /// Answers the deletions that no change of leader can undo.

@@ -33,6 +33,7 @@ pub(super) struct Policies {
     pub(super) is_internal: bool,
     pub(super) is_mirrored: bool,
     pub(super) delays: Option<delay::Policy>,
+    pub(super) has_key_index: bool,
     pub(super) log: LogConfig,
 }
 
@@ -248,7 +249,10 @@ impl Shard {
             } else {
                 KeyRule::Optional
             },
-            depth: if broker.validate_compressed || settings.acts_on_headers {
+            depth: if broker.validate_compressed
+                || settings.acts_on_headers
+                || topic.has_key_index()
+            {
                 Depth::All
             } else {
                 Depth::Uncompressed
@@ -286,6 +290,7 @@ impl Shard {
             is_mirrored,
             is_delete_policy,
             delays,
+            has_key_index: topic.has_key_index(),
             log,
         }
     }

@@ -232,6 +232,7 @@ impl Shard {
         });
         self.meters.partitions.set_size(self.directory.len());
         self.sync_delays(log, policies);
+        self.sync_keys(log, policies);
         self.apply_record(log, record);
         self.leadership_began(now, tp, log);
         if watermark.high() >= epoch_start {
@@ -267,6 +268,7 @@ impl Shard {
             self.wake_all_readers(log);
         }
         self.sync_delays(log, policies);
+        self.sync_keys(log, policies);
         self.apply_record(log, record);
         self.retry_subscriptions(now, Some(tp));
         self.advance_leader(now, log);
@@ -303,6 +305,7 @@ impl Shard {
         self.meters.partitions.set_size(self.directory.len());
         self.leadership_ended(now, partition.tp);
         self.end_delays(log, error);
+        self.end_keys(log, &error.clone().into());
         self.fail_waiters(now, &mut partition.waiters, error);
         if let Some(mut replicated) = partition.replicated {
             self.relieve(now, (partition.tp, log), &replicated);

@@ -60,6 +60,7 @@ impl Shard {
         for log in self.directory.logs() {
             self.finish_readers(log);
             self.end_delays(log, &PartitionError::NotLeader);
+            self.end_keys(log, &PartitionError::NotLeader.into());
         }
         self.stop_links(now);
         self.end_calls();

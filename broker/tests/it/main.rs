@@ -31,6 +31,8 @@ mod groups;
 #[cfg(test)]
 mod guard;
 #[cfg(test)]
+mod keys;
+#[cfg(test)]
 mod limits;
 #[cfg(test)]
 mod liveness;

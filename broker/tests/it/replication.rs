@@ -7,6 +7,7 @@
 
 mod delays;
 mod healing;
+mod keys;
 mod moves;
 mod near;
 mod succession;

@@ -37,7 +37,7 @@ impl Program for OnlyGood {
 fn conditional(batch: BytesMut, end: u64) -> Command {
     PartitionCommand::AppendIf(Box::new(AppendIf {
         append: append("t", batch),
-        end: Offset::new(end),
+        expects: api::keys::Expects::End(Offset::new(end)),
     }))
     .into()
 }

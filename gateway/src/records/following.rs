@@ -16,6 +16,7 @@ use tokio::task::spawn_local;
 use tokio::time::sleep;
 
 use super::reading::Reading;
+use super::reading::snapshot::Snapshot;
 use crate::answer::{Answer, EVENTS, problem_json};
 use crate::ask::Ask;
 use crate::clock;
@@ -30,7 +31,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 const SILENCE_MAX: Duration = Duration::from_secs(15);
 
 /// Sends records until the client disconnects or loses its right, or the broker stops.
-pub(super) fn follow(ask: Ask, reading: Reading) -> Answer {
+pub(super) fn follow(ask: Ask, reading: Reading, snapshot: Option<Snapshot>) -> Answer {
     // One event waits while the client takes the one before.
     let (events, sent) = mpsc::channel(1);
     let desk = Rc::clone(&ask.desk);
@@ -42,7 +43,7 @@ pub(super) fn follow(ask: Ask, reading: Reading) -> Answer {
         let sending = visitor.while_allowed(
             Operation::Read,
             &topic,
-            Box::pin(send(&desk, reading, &events)),
+            Box::pin(send(&desk, (reading, snapshot), &events)),
         );
         let last = match either(sending, stop).await {
             Either::First(Ok(())) => return,
@@ -56,7 +57,14 @@ pub(super) fn follow(ask: Ask, reading: Reading) -> Answer {
     Answer::stream(EVENTS, sent)
 }
 
-async fn send(desk: &Desk, mut reading: Reading, events: &Sender<Bytes>) -> Result<(), Problem> {
+async fn send(
+    desk: &Desk,
+    (mut reading, snapshot): (Reading, Option<Snapshot>),
+    events: &Sender<Bytes>,
+) -> Result<(), Problem> {
+    if let Some(snapshot) = snapshot {
+        Box::pin(snapshot.send(desk, &mut reading, events)).await?;
+    }
     let mut told = None;
     loop {
         let page = reading.next_shared(desk).await?;

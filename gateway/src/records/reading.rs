@@ -5,6 +5,8 @@
 //! Invariants: records are in the order of their times, those of one partition in the order of their offsets.
 //! Source: docs/design/gateway.md#records.
 
+pub(crate) mod snapshot;
+
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -13,6 +15,7 @@ use std::time::Duration;
 
 use api::access::{Operation, Resource};
 use api::error::ReadError;
+use api::keys::{KeyCommand, KeyWish};
 use api::metadata::{TopicKey, TopicView};
 use api::partition::{Fetch, Fetched, Isolation, Uncommitted};
 use api::problem::{BAD_PARAMETER, DAMAGED, NO_ANSWER, UNKNOWN_PARTITION};
@@ -112,7 +115,7 @@ pub(crate) struct Page {
 pub(crate) async fn read(ask: Ask) -> Result<Answer, Problem> {
     let mut reading = Reading::begin(&ask).await?;
     if ask.accepts(EVENTS) {
-        return Ok(following::follow(ask, reading));
+        return Ok(following::follow(ask, reading, None));
     }
     let mut page = reading.next(&ask.desk).await?;
     let wait = wait(&ask)?;
@@ -396,6 +399,23 @@ pub(crate) async fn fetch(
     });
     let patience = ANSWER_TIME_MAX + wait.unwrap_or_default();
     match cores.ask_for(command, patience).await? {
+        Reply::Partition(PartitionReply::Fetched(fetched)) => Ok(fetched),
+        _ => Err(Ask::no_answer()),
+    }
+}
+
+/// Asks the key index of a partition.
+pub(crate) async fn newest(
+    cores: &Cores,
+    (topic, partition): (&TopicView, PartitionId),
+    wish: KeyWish,
+) -> Result<Result<Fetched, ReadError>, Problem> {
+    let command = KeyCommand {
+        topic: TopicKey::Id(topic.id),
+        partition,
+        wish,
+    };
+    match cores.ask(PartitionCommand::Key(command.into())).await? {
         Reply::Partition(PartitionReply::Fetched(fetched)) => Ok(fetched),
         _ => Err(Ask::no_answer()),
     }

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use api::access::{Operation, Resource};
+use api::keys::Expects;
 use api::metadata::{TopicFilter, TopicKey, TopicView};
 use api::partition::{Acks, Append, AppendIf, Scrutiny};
 use api::problem::{BAD_BODY, BAD_PARAMETER, TOO_LARGE, UNKNOWN_PARTITION};
@@ -17,7 +18,6 @@ use model::batch::{BatchBuilder, BatchInfo, NewRecord};
 use model::ids::PartitionId;
 use model::limits::http::ANSWER_TIME_MAX;
 use model::limits::http::{BODY_BYTES_MAX, WRITTEN_MAX};
-use model::offset::Offset;
 use model::partitioner::partition_for;
 use model::text::without_bom;
 use model::time::words::date_text;
@@ -28,7 +28,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 
-use super::value;
+use super::{conditions, value};
 use crate::answer::{self, Answer, NDJSON};
 use crate::ask::Ask;
 use crate::body::{Lines, Whole};
@@ -38,7 +38,7 @@ use crate::list::number;
 use crate::{topics, untaken};
 
 /// Parameters of a write.
-pub(crate) const PARAMETERS: &[&str] = &["key", "partition", "acks"];
+pub(crate) const PARAMETERS: &[&str] = &["key", "partition", "acks", "if_key"];
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -112,8 +112,8 @@ pub(crate) async fn write(ask: Ask) -> Result<Answer, Problem> {
     let topic = topic(&ask, &cores).await?;
     let acks = acks(&ask)?;
     let records = records(&ask, &topic)?;
-    let end = expected_end(&ask, &records)?;
-    let results = store_all(&cores, (&topic, acks), &records, end).await;
+    let expects = condition(&ask, &topic, &records)?;
+    let results = store_all(&cores, (&topic, acks), &records, expects).await;
     let is_whole = results.iter().all(Result::is_ok);
     let first = results
         .first()
@@ -126,21 +126,10 @@ pub(crate) async fn write(ask: Ask) -> Result<Answer, Problem> {
     Ok(answer.with_status(if is_whole { 200 } else { 207 }))
 }
 
-/// The offset in `If-Match`.
-fn expected_end(ask: &Ask, records: &[Ready]) -> Result<Option<Offset>, Problem> {
-    let Some(text) = &ask.if_match else {
-        return Ok(None);
-    };
-    let end = text
-        .trim_matches('"')
-        .parse()
-        .ok()
-        .filter(|end| *end <= Offset::MAX.get());
-    let is_one_batch = records.chunk_by(|a, b| a.partition == b.partition).count() == 1;
-    let detail = "If-Match takes the offset at which a partition ends, and one body whose records all go to that partition";
-    end.filter(|_| is_one_batch)
-        .map(|end| Some(Offset::new(end)))
-        .ok_or_else(|| Problem::new(BAD_PARAMETER, detail))
+/// The condition of the request.
+fn condition(ask: &Ask, topic: &TopicView, records: &[Ready]) -> Result<Option<Expects>, Problem> {
+    let key = ask.query.get("if_key").map(|key| key.to_owned().into());
+    conditions::expects(ask, (topic, records), key)
 }
 
 /// One result per record, in their order.
@@ -148,7 +137,7 @@ async fn store_all(
     cores: &Cores,
     (topic, acks): (&TopicView, Acks),
     records: &[Ready],
-    end: Option<Offset>,
+    expects: Option<Expects>,
 ) -> Vec<Stored> {
     let mut batches = BTreeMap::<PartitionId, Vec<usize>>::new();
     for (index, record) in records.iter().enumerate() {
@@ -158,7 +147,7 @@ async fn store_all(
     // All partitions wait for the device together.
     let stored = batches.iter().map(|(partition, indexes)| {
         let chosen = indexes.iter().filter_map(|index| records.get(*index));
-        store(cores, (topic, *partition, acks), chosen, end)
+        store(cores, (topic, *partition, acks), chosen, expects.clone())
     });
     let stored = join_all(stored).await;
     for ((partition, indexes), stored) in batches.into_iter().zip(stored) {
@@ -188,7 +177,7 @@ pub(crate) async fn write_lines(ask: Ask, mut lines: Lines) -> Result<Answer, Pr
     let topic = topic(&ask, &cores).await?;
     let acks = acks(&ask)?;
     // A stream is many batches, so it can have no condition.
-    expected_end(&ask, &[])?;
+    condition(&ask, &topic, &[])?;
     let (answers, sent) = mpsc::channel(ANSWERS_MAX);
     spawn_local(async move {
         loop {
@@ -334,7 +323,8 @@ fn ready(ask: &Ask, topic: &TopicView, one: One) -> Result<Ready, Problem> {
     })
 }
 
-fn choose(
+/// The partition that is wanted, or else that of the key, or else the one whose turn it is.
+pub(crate) fn choose(
     topic: &TopicView,
     wanted: Option<u32>,
     key: Option<&[u8]>,
@@ -357,7 +347,7 @@ pub(crate) async fn store(
     cores: &Cores,
     (topic, partition, acks): (&TopicView, PartitionId, Acks),
     records: impl Iterator<Item = &Ready>,
-    end: Option<Offset>,
+    expects: Option<Expects>,
 ) -> Result<(u64, i64), Problem> {
     let now = clock::wall_ms();
     let mut builder = BatchBuilder::new(now);
@@ -390,8 +380,8 @@ pub(crate) async fn store(
         scrutiny: Scrutiny::Header,
         transaction: None,
     };
-    let command = match end {
-        Some(end) => PartitionCommand::AppendIf(Box::new(AppendIf { append, end })),
+    let command = match expects {
+        Some(expects) => PartitionCommand::AppendIf(Box::new(AppendIf { append, expects })),
         None => PartitionCommand::Append(append),
     };
     match cores.ask(command).await? {

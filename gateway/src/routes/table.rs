@@ -17,6 +17,7 @@ use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::deadletters::{self, replay};
 use crate::delayed;
+use crate::keys;
 use crate::mirrors::requests as mirrors;
 use crate::queues::{self, changing, settling, taking};
 use crate::replication::{self, elections, levels, moves, stop};
@@ -192,6 +193,10 @@ pub(super) const ROUTES: &[Route] = &[
     route!(POST "/v1/dead-letters/{}/purge" READ_TOPIC deadletters::CHANGE, deadletters::purge),
     route!(GET "/v1/delayed/{}" READ_TOPIC delayed::LIST, delayed::list),
     route!(DELETE "/v1/delayed/{}" PURGE_TOPIC delayed::CANCEL, delayed::cancel),
+    route!(GET "/v1/kv/{}" READ_TOPIC records::snapshot::PARAMETERS, records::snapshot::list),
+    route!(GET "/v1/kv/{}/{}" READ_TOPIC keys::READ, keys::get),
+    route!(PUT "/v1/kv/{}/{}" WRITE_TOPIC keys::WRITE, keys::put),
+    route!(DELETE "/v1/kv/{}/{}" WRITE_TOPIC keys::WRITE, keys::delete),
     route!(GET "/v1/mirrors" ALTER_CLUSTER &[], now mirrors::list),
     route!(POST "/v1/mirrors" ALTER_CLUSTER &[], mirrors::create, "CREATE_MIRROR"),
     route!(GET "/v1/mirrors/{}" ALTER_CLUSTER &[], now mirrors::describe),

@@ -62,6 +62,7 @@ fn every_path_is_documented_with_its_parameters() {
         let path = route
             .path
             .replacen("queues/{}/{}", "queues/TOPIC/GROUP", 1)
+            .replacen("kv/{}/{}", "kv/NAME/KEY", 1)
             .replacen("{}", "NAME", 1)
             .replacen("members/{}", "members/USER", 1)
             .replacen("{}", "TOPIC", 1);

@@ -249,7 +249,7 @@ pub(super) async fn append(
         .cores_as_broker()?
         .ask(PartitionCommand::AppendIf(Box::new(AppendIf {
             append,
-            end,
+            expects: api::keys::Expects::End(end),
         })))
         .await?
     {

@@ -359,6 +359,8 @@ fn rejected(call: &Call<'_>, error: AppendError) -> Box<Rejected> {
         | AppendError::StoredBytes
         | AppendError::Mirrored
         | AppendError::Conflict { .. }
+        | AppendError::KeyConflict { .. }
+        | AppendError::Index(_)
         | AppendError::SchemaPending
         | AppendError::DiskFull => Vec::new(),
     };

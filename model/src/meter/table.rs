@@ -149,6 +149,20 @@ crate::meters! {
         delayed_late: Durations = "rapidmq_delayed_late_seconds" Seconds ["core"],
         /// Partitions whose delayed records stand still, because the log cannot be read or written.
         delayed_stalled: Gauge = "rapidmq_delayed_stalled_partitions" Count ["core"],
+        /// Keys in the tables of the core's key indexes.
+        index_keys: Gauge = "rapidmq_key_index_keys" Count ["core"],
+        /// Memory of the filters by which the key indexes find older keys.
+        index_filters: Gauge = "rapidmq_key_index_filter_bytes" Bytes ["core"],
+        /// Partitions whose key index still reads the older part of the log.
+        index_loading: Gauge = "rapidmq_key_index_loading_partitions" Count ["core"],
+        /// Partitions with keys that did not fit into the core's tables. Their lookups read more.
+        index_overflowed: Gauge = "rapidmq_key_index_overflowed_partitions" Count ["core"],
+        /// Reads by key, parts of snapshots and conditions on a key that were answered.
+        key_lookups: Counter = "rapidmq_key_lookups_total" Count ["core"],
+        /// The work of those lookups, as bytes of log.
+        key_lookup_work: Counter = "rapidmq_key_lookup_bytes_total" Bytes ["core"],
+        /// Appends that were refused because their condition did not hold.
+        conflicts: Counter = "rapidmq_append_conflicts_total" Count ["core"],
         /// Queues that the core serves: one for each share group and partition.
         queues: Gauge = "rapidmq_queues" Count ["core"],
         /// Queues that are held up by waiting dead letters, damage or a full window. The log names the fix.

@@ -114,6 +114,7 @@ pub const KEYS: &[KeyDef] = &[
         .checked(Check::Range(*FLUSH_INTERVAL_MS.start() as i64, *FLUSH_INTERVAL_MS.end() as i64))
         .defaults_from(&[Synonym::same("rapidmq.flush.interval.ms")]),
     KeyDef::topic("rapidmq.headers.enable", Boolean, "false", "Whether the topic acts on the record headers rmq-delay, rmq-deliver-at, rmq-schedule, rmq-ttl and rmq-expire-at. Every batch is then inspected, also a compressed one. A topic that has ever had this cannot be compacted."),
+    KeyDef::topic("rapidmq.keys.index", Boolean, "false", "Whether the leaders know the newest record of every key, for /v1/kv and for conditions on a key. A new leader reads its whole log for that. Every batch is inspected, also a compressed one."),
     KeyDef::topic("rapidmq.queue.retention", String, "time", "What retention does with records of queues: time may remove unfinished ones, hold keeps what any queue has not finished, and drain also removes what all queues have finished, even if a consumer group has not read it. Nothing is held once the disk is 90 % full.")
         .checked(Check::OneOf(&["time", "hold", "drain"])),
     KeyDef::topic("rapidmq.schema.key", String, "none", "Check of keys at produce: id demands the id of a registered schema, and full also that the key matches it. Null keys pass.")

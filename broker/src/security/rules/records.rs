@@ -11,6 +11,7 @@ use api::access::Operation::{Alter, Delete, Describe, IdempotentWrite, Read, Wri
 use api::access::Resource::{Cluster, Group, Topic, TransactionalId};
 use api::delay::{DelayCommand, DelayWish};
 use api::error::PartitionError;
+use api::keys::Expects;
 use api::metadata::TopicKey;
 use api::partition::{Append, EndTransaction};
 use api::transaction::Add;
@@ -22,7 +23,18 @@ use super::{Judge, Refusal, Review, Ruling, broker_only, needs};
 pub(super) fn partition(judge: &mut Judge<'_>, command: &PartitionCommand) -> Ruling {
     match command {
         PartitionCommand::Append(command) => append(judge, command),
-        PartitionCommand::AppendIf(command) => append(judge, &command.append),
+        PartitionCommand::AppendIf(command) => {
+            // A conflict tells whether a key exists.
+            if let Expects::Key { .. } = command.expects {
+                judge.require(Read, Topic(name(judge, &command.append.topic)?))?;
+            }
+            append(judge, &command.append)
+        }
+        PartitionCommand::Key(command) => {
+            let topic = name(judge, &command.topic)?;
+            judge.require(Read, Topic(topic))?;
+            Ok(Review::Fetch(topic.into()))
+        }
         PartitionCommand::Fetch(fetch) => {
             let topic = name(judge, &fetch.topic)?;
             judge.require(Read, Topic(topic))?;
