@@ -27,7 +27,8 @@ pub(crate) mod group;
 mod health;
 pub(crate) mod http;
 mod init;
-pub(crate) mod manual;
+pub(crate) mod kv;
+mod manual;
 mod mirror;
 pub(crate) mod offsets;
 pub(crate) mod output;
@@ -111,6 +112,9 @@ enum Verb {
     /// List and cancel delayed records and schedules.
     #[command(subcommand)]
     Delay(delay::Verb),
+    /// Read, write and watch a topic by its keys.
+    #[command(subcommand)]
+    Kv(kv::Verb),
     /// Move topics here from a Kafka cluster, at their own offsets.
     #[command(subcommand)]
     Mirror(mirror::Verb),
@@ -220,6 +224,7 @@ fn carry_out(cli: &Cli) -> Result<(), Failure> {
         Verb::Dlq(verb) => dlq::run(verb),
         Verb::Txn(verb) => txn::run(verb),
         Verb::Delay(verb) => delay::run(verb),
+        Verb::Kv(verb) => kv::run(verb),
         Verb::Mirror(verb) => mirror::run(verb),
         Verb::Quota(verb) => quota::run(verb),
         Verb::Bench(verb) => bench::run(verb),

@@ -281,6 +281,27 @@ impl Http {
         self.read(request.timeout_global(Some(PATIENCE)).build().call())
     }
 
+    /// Puts these bytes at a path, or deletes what is there, under the condition in a header.
+    ///
+    /// # Errors
+    /// As [`Self::get`].
+    pub(crate) fn replace(
+        &self,
+        path: &str,
+        bytes: Option<&[u8]>,
+        condition: Option<(&str, String)>,
+    ) -> Result<Value, Failure> {
+        let mut request = self.logged_in(match bytes {
+            Some(_) => self.agent.put(self.url(path)),
+            None => self.agent.delete(self.url(path)).force_send_body(),
+        });
+        if let Some((name, value)) = condition {
+            request = request.header(name, value);
+        }
+        let request = request.config().timeout_global(Some(PATIENCE)).build();
+        self.read(request.send(bytes.unwrap_or_default()))
+    }
+
     /// Follows a stream of events: its name and its data; `false` ends it.
     ///
     /// # Errors

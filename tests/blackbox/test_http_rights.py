@@ -122,6 +122,15 @@ def test_the_exact_right_is_enough_for_each_operation(admin):
         admin.user(f"exact-{number}", *(f"ALLOW {right}:exact" for right in rights)).do(method, f"/v1/{path}", body)
 
 
+def test_a_condition_on_a_key_needs_the_right_to_read_it(admin):
+    admin.do("POST", "/v1/topics", {"name": "table", "configs": {"rapidmq.keys.index": "true"}})
+    writer, both = admin.user("kv-writer", "ALLOW WRITE topic:table"), admin.user("kv-both", "ALLOW WRITE topic:table", "ALLOW READ topic:table")
+    writer.do("PUT", "/v1/kv/table/a", "one")
+    for user, code in ((writer, "RMQ-6003"), (both, "RMQ-8402")):
+        conditional = Https(admin.broker, user.headers | {"If-None-Match": "*"})
+        wait_until(code, lambda: conditional.problem("PUT", "/v1/kv/table/a", "two") == code)
+
+
 def test_lists_counts_metrics_history_and_alerts_leave_hidden_names_out(admin):
     user = admin.user("narrow", "ALLOW DESCRIBE cluster", "ALLOW DESCRIBE topic:ours", "ALLOW DESCRIBE group:ours")
     wait_until("a history", lambda: admin.get("/v1/topics") and "groups/hidden/lag_records" in admin.get("/v1/history")["names"])

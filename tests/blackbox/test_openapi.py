@@ -30,6 +30,10 @@ include-operation-id = ["readDeadLetters", "replayDeadLetters", "purgeDeadLetter
 parameters = { "path.topic" = "dlq.orders" }
 
 [[operations]]
+include-operation-id = ["listKeys", "getKey", "putKey", "deleteKey"]
+parameters = { "path.topic" = "table" }
+
+[[operations]]
 include-operation-id = "deleteGroup"
 parameters = { "path.group" = "obsolete" }
 """
@@ -41,6 +45,7 @@ def test_every_operation_does_what_the_document_says(tmp_path):
     with Broker(tmp_path / "data") as broker:
         port = Http(broker.http)
         assert port.ask("POST", "/v1/topics/orders/records", {"records": [{"value": 1}]}, JSON)[0] == 200
+        assert port.ask("POST", "/v1/topics", {"name": "table", "configs": {"rapidmq.keys.index": "true"}})[0] == 201
         for group in "billing", "obsolete":
             assert port.ask("POST", f"/v1/groups/{group}/offsets", {"to": "start", "topics": ["orders"]})[0] == 200
         assert port.ask("PATCH", "/v1/queues/orders/billing", {"dead_letters": "dlq.orders"})[0] == 200
