@@ -18,6 +18,9 @@ use crate::offset::{LeaderEpoch, Offset};
 /// Offsets that one carrier passes: far below what a header can say.
 pub const CARRIED_OFFSETS_MAX: u32 = 1 << 30;
 
+/// Bytes of a carrier with its record.
+pub const CARRIER_BYTES_MAX: usize = super::view::HEADER_BYTES + 7;
+
 /// How a record of a stored batch waits. The largest timestamp of a parked batch is the time of its arrival.
 #[must_use]
 pub fn wait_of(record: &Record<'_>, batch: &BatchInfo) -> Option<Wait> {
@@ -78,6 +81,7 @@ pub fn carrier(from: Offset, upto: Offset, epoch: LeaderEpoch) -> BytesMut {
     let mut batch = builder.reaching(last.min(CARRIED_OFFSETS_MAX)).build();
     stamp_stage(&mut batch, Stage::Note);
     stamp_offset_epoch(&mut batch, base, epoch);
+    debug_assert!(batch.len() <= CARRIER_BYTES_MAX, "a carrier is small");
     batch
 }
 

@@ -12,6 +12,7 @@ use api::error::{PartitionError, ReadError};
 use api::partition::{Fetch, Fetched, Isolation, Rack, Records};
 use api::{PartitionCommand, PartitionReply, Reply, SessionError};
 use bytes::Bytes;
+use model::batch::parked::CARRIER_BYTES_MAX;
 use model::batch::{BatchInfo, Stage};
 use model::limits::BATCH_BYTES_DEFAULT;
 use model::offset::{LeaderEpoch, Offset};
@@ -96,6 +97,8 @@ pub(super) struct LongPoll {
     bytes: u64,
     // An error, a referral or a divergence: the reader wants to know at once.
     is_urgent: bool,
+    // A probe has brought a carrier, which is not counted in `bytes`.
+    has_carrier: bool,
 }
 
 /// The parameters of one partition's fetch.
@@ -135,6 +138,7 @@ impl LongPoll {
             reserved: 0,
             bytes: 0,
             is_urgent: false,
+            has_carrier: false,
         }
     }
 
@@ -265,8 +269,12 @@ impl LongPoll {
                 let mut records = std::mem::take(&mut fetched.records);
                 let mut bytes: usize = records.iter().map(Bytes::len).sum();
                 // `retain` costs time even when it removes nothing.
-                if records.iter().any(Bytes::is_empty) {
+                if records.iter().any(|chunk| chunk.len() <= CARRIER_BYTES_MAX) {
                     records.retain(|chunk| !chunk.is_empty());
+                    // Otherwise the reader of a sparse view would be answered for every record that it does not get.
+                    if self.phase == Phase::Probing && is_carrier(&records) {
+                        (bytes, self.has_carrier) = (0, true);
+                    }
                 }
                 if part.records.is_empty() {
                     part.records = records;
@@ -338,9 +346,32 @@ impl LongPoll {
             return Ok(None);
         }
         if self.may_wait() && !self.is_satisfied() && call.now.instant < self.deadline {
+            if self.has_carrier {
+                // The parked fetches bring them again, and further.
+                self.drop_carriers();
+            }
             self.park(call);
+        } else if self.has_carrier && self.has_oversized_batch() {
+            // That batch leaves only as the first of the response.
+            self.drop_carriers();
         }
         self.finish_if_done(call)
+    }
+
+    #[cold]
+    fn drop_carriers(&mut self) {
+        for part in self.parts.iter_mut().filter(|part| part.bytes == 0) {
+            part.records.clear();
+        }
+    }
+
+    #[cold]
+    fn has_oversized_batch(&self) -> bool {
+        let is_over =
+            |part: &Progress| part.bytes > u64::try_from(part.asked.bytes_max).unwrap_or(0);
+        let carriers = (self.parts.len() * CARRIER_BYTES_MAX) as u64;
+        self.bytes > 0 && self.bytes + carriers > u64::from(self.terms.bytes_max)
+            || self.parts.iter().any(is_over)
     }
 
     fn advance_parked(

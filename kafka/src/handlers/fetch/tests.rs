@@ -594,3 +594,47 @@ fn a_referral_ends_the_wait_and_is_repeated_in_a_session() {
         body.session_id = response.session_id;
     }
 }
+
+fn carrier(from: u64, upto: u64) -> Bytes {
+    model::batch::parked::carrier(Offset::new(from), Offset::new(upto), LeaderEpoch::ZERO).freeze()
+}
+
+/// Answers the probes of two partitions.
+fn probed(talk: &mut Conversation, answers: [Bytes; 2]) {
+    let probes = fetches(talk);
+    assert_eq!(probes.len(), 2);
+    for ((ticket, _), answer) in probes.into_iter().zip(answers) {
+        talk.reply(ticket, fetched(vec![answer])).expect("taken");
+    }
+}
+
+#[test]
+fn carriers_of_probes_do_not_end_the_wait_for_records() {
+    let mut talk = Conversation::new();
+    let correlation = talk.request(&request(11, 2), 11);
+    probed(&mut talk, [carrier(10, 20), carrier(10, 20)]);
+    for (ticket, fetch) in fetches(&mut talk) {
+        assert!(fetch.wait_until.is_some() && fetch.offset == Offset::new(10));
+        talk.reply(ticket, fetched(vec![carrier(10, 30)]))
+            .expect("taken");
+    }
+    let response = talk.response::<WireRequest>(correlation, 11);
+    let partitions = &response.responses[0].partitions;
+    assert!(
+        partitions
+            .iter()
+            .all(|one| one.records == Some(carrier(10, 30)))
+    );
+}
+
+#[test]
+fn a_carrier_leaves_with_the_records_of_others_unless_it_would_displace_them() {
+    for (value_bytes, carried) in [(100, carrier(10, 20).len()), (2 << 20, 0)] {
+        let mut talk = Conversation::new();
+        let correlation = talk.request(&request(11, 2), 11);
+        let batch = stored(10, &[&vec![7; value_bytes]]);
+        probed(&mut talk, [carrier(10, 20), batch.clone()]);
+        let response = talk.response::<WireRequest>(correlation, 11);
+        assert_eq!(bytes_of(&response), [carried, batch.len()]);
+    }
+}
