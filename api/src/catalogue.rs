@@ -17,10 +17,13 @@ use crate::schema::CheckedTopic;
 
 /// The cluster's topics and brokers at one moment. `broker::metadata::Image` implements it.
 pub trait Catalogue: Send + Sync {
-    /// Up to `count` topics after `name`, in name order. The empty name starts at the beginning.
+    /// Up to `count` topics after `name`, in name order, without views. The empty name starts at the beginning.
     fn topics_after(&self, name: &str, count: usize) -> Vec<TopicView>;
 
-    /// One topic.
+    /// Every view, in name order.
+    fn views(&self) -> Vec<TopicView>;
+
+    /// One topic or view.
     fn topic(&self, key: &TopicKey) -> Option<TopicView>;
 
     /// The side topic of this name, which keeps the state of a topic's queues. Only backups may use it.
@@ -58,7 +61,7 @@ pub trait Catalogue: Send + Sync {
     /// invited another.
     fn members(&self) -> Vec<(BrokerId, u16)>;
 
-    /// Number of topics.
+    /// Number of topics and views.
     fn topic_count(&self) -> usize;
 
     /// Number of partitions of all topics.

@@ -75,6 +75,11 @@ pub enum PartitionError {
         "too many requests wait on this partition, or too much data of this core waits to be written"
     )]
     Busy,
+    /// The command needs a log, and names a view.
+    #[error(
+        "the topic is a view, which has no log and can only be read as a stream; fix: use its source, which `rapidmq topic describe` names"
+    )]
+    View,
 }
 
 impl PartitionError {
@@ -87,6 +92,7 @@ impl PartitionError {
             Self::FencedLeaderEpoch { .. } => Class::Fenced,
             Self::Storage(_) => Class::Storage,
             Self::Busy => Class::Retry,
+            Self::View => Class::Invalid,
             Self::Denied(_) => Class::Denied,
         }
     }
@@ -303,6 +309,11 @@ pub enum MetadataError {
     /// Internal topics cannot be deleted or truncated by clients.
     #[error("{0}")]
     Policy(String),
+    /// The change needs partitions, and names this view.
+    #[error(
+        "{0} is a view, whose partitions and leaders are those of its source; fix: change the source, which `rapidmq topic describe {0}` names"
+    )]
+    View(String),
     /// `delete.topic.enable` is false.
     #[error("deleting topics is disabled")]
     DeletionDisabled,

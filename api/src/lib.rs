@@ -45,6 +45,7 @@ pub mod survey;
 pub mod token;
 pub mod topic;
 pub mod transaction;
+pub mod view;
 
 pub use acl::{AclCommand, AclReply};
 pub use audit::{AuditCommand, AuditReply};

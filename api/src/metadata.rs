@@ -129,6 +129,8 @@ pub struct TopicView {
     pub is_internal: bool,
     /// Partitions by index.
     pub partitions: Vec<PartitionView>,
+    /// Present if the topic is a view. It then has the partitions of its source, and no log.
+    pub source: Option<Box<crate::view::Source>>,
 }
 
 /// Answer to `Command::Metadata`; topics in the order asked for.

@@ -426,6 +426,10 @@ problems! {
     KEYS_LOADING = "RMQ-8404" 503 "the key index is not ready",
         "a new leader reads its log first, and so does one whose index is behind; nothing of this request was stored",
         "try again in a second";
+    /// A request needs a log or partitions, and names a view.
+    VIEW = "RMQ-8451" 409 "the topic is a view",
+        "a view has no log of its own; it only shows records of its source",
+        "send the request to the source, which `rapidmq topic describe NAME` names";
 }
 
 /// One occurrence of a problem.

@@ -38,6 +38,7 @@ pub mod telemetry;
 pub mod tokens;
 pub mod users;
 pub mod view;
+pub mod views;
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -74,6 +75,7 @@ pub use sides::partner_id;
 pub use strength::FACTOR_MARK;
 pub use users::{User, UserChange};
 pub use view::metadata_view;
+pub use views::ViewState;
 
 /// One topic in the image.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -124,7 +126,7 @@ pub struct TopicSpec {
     pub id: TopicId,
     /// Internal.
     pub is_internal: bool,
-    /// Replicas of each partition.
+    /// Replicas of each partition; none for a view.
     pub assignment: Vec<Vec<BrokerId>>,
     /// Overrides.
     pub configs: Vec<(String, String)>,

@@ -65,13 +65,13 @@ impl Router {
         }
     }
 
-    fn owner_of_partition(&self, topic: &TopicKey, partition: PartitionId) -> ShardId {
+    fn owner_of_partition(&self, key: &TopicKey, partition: PartitionId) -> ShardId {
         // A backup reads side topics by id.
-        let topic = match topic {
+        let topic = match key {
             TopicKey::Name(name) => self.image.topic_by_name(name),
             TopicKey::Id(id) => self.image.topic(*id),
         };
-        match topic {
+        match topic.or_else(|| self.image.source_of(key)) {
             Some(topic) if topic.partitions.len() > partition.get() as usize => {
                 shard_of(topic.id, partition, self.shards)
             }

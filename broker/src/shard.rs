@@ -59,6 +59,7 @@ mod succession;
 mod survey;
 mod throttle;
 mod transactions;
+mod views;
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -222,6 +223,10 @@ enum Due {
     Key(LogId),
     /// Key indexes have their turns.
     Keys,
+    /// A fetch from a view has waited long enough.
+    View(Origin),
+    /// Fetches from views have their turns.
+    Views,
     /// The orderly stop begins.
     Stop,
 }
@@ -253,6 +258,7 @@ pub struct Shard {
     keys: keys::Keys,
     /// The machines that follow a log. One number stands for all, so that other topics pay one branch.
     log_watchers: usize,
+    views: views::Views,
     proposals: Proposals,
     producer_ids: ProducerIds,
     quotas: Rc<Ledger>,
@@ -315,6 +321,7 @@ impl Shard {
             delays: delays::Delays::default(),
             keys: keys::Keys::default(),
             log_watchers: 0,
+            views: views::Views::default(),
             routes: None,
             departures: Departures::default(),
             proposals: Proposals::default(),
@@ -504,6 +511,7 @@ impl Shard {
     fn handle_timeout(&mut self, now: Now) -> Result<(), Fatal> {
         let mut has_delays = false;
         let mut has_keys = false;
+        let mut has_views = false;
         while let Some(due) = self.deadlines.pop_due(now.instant) {
             match due {
                 Due::Fetch(log, origin) => self.expire_fetch(now, log, origin),
@@ -524,6 +532,8 @@ impl Shard {
                 Due::Delays => has_delays = true,
                 Due::Key(log) => self.expire_key_timer(log),
                 Due::Keys => has_keys = true,
+                Due::View(origin) => self.expire_view_fetch(origin),
+                Due::Views => has_views = true,
                 Due::Stop => self.begin_stop(now),
             }
         }
@@ -532,6 +542,9 @@ impl Shard {
         }
         if has_keys {
             self.run_keys(now);
+        }
+        if has_views {
+            self.run_views(now);
         }
         debug_assert!(
             self.marker_hold.is_none() || !self.deadlines.is_empty(),

@@ -602,6 +602,7 @@ fn topic_view(key: &TopicKey) -> TopicView {
         name,
         id: topic_id(),
         is_internal: false,
+        source: None,
         partitions: vec![PartitionView {
             partition: PartitionId::new(0),
             leader: Some(BrokerId::new(1)),

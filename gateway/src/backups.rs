@@ -175,7 +175,11 @@ pub(crate) async fn read(ask: Ask) -> Result<Answer, Problem> {
     let topic = backup.catalogue.topic(&TopicKey::Name(name.to_owned()));
     let topic = topic.or_else(|| backup.catalogue.side_topic(name));
     let unknown = || Problem::new(UNKNOWN_TOPIC, format!("the cut has no topic `{name}`"));
-    let topic = topic.ok_or_else(unknown)?.id;
+    // A view is saved with the metadata, and has no records of its own.
+    let topic = topic
+        .filter(|one| one.source.is_none())
+        .ok_or_else(unknown)?
+        .id;
     let wanted = number::<u32>(&ask, "bytes")?.min(BACKUP_READ_BYTES_MAX);
     let offset = Some(Offset::new(number(&ask, "offset")?)).filter(|offset| *offset <= Offset::MAX);
     let fetch = Fetch {

@@ -45,7 +45,8 @@ pub(crate) fn cluster(visitor: &Visitor) -> Result<Value, Problem> {
     let counts = match visitor.is_judged() {
         true => {
             let topics = visitor.topics();
-            let partitions: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
+            let with_logs = topics.iter().filter(|topic| topic.source.is_none());
+            let partitions: usize = with_logs.map(|topic| topic.partitions.len()).sum();
             Some((topics.len(), partitions as u64))
         }
         false => catalogue.map(|all| (all.topic_count(), all.partition_count())),

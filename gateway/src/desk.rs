@@ -296,7 +296,14 @@ impl Desk {
             .topic(&TopicKey::Name(name.to_owned()))
     }
 
-    /// Every topic, regardless of rights, in the order of their names.
+    /// Every view, regardless of rights, in the order of their names.
+    pub(crate) fn views(&self) -> Vec<TopicView> {
+        self.state
+            .catalogue()
+            .map_or_else(Vec::new, |all| all.views())
+    }
+
+    /// Every topic with logs, regardless of rights, in the order of their names.
     pub(crate) fn topics(&self) -> Vec<TopicView> {
         let catalogue = self.state.catalogue();
         catalogue.map_or_else(Vec::new, |all| all.topics_after("", usize::MAX))

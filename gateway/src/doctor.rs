@@ -75,7 +75,7 @@ pub(crate) async fn bundle(ask: Ask) -> Result<Answer, Problem> {
     let topics = ask.visitor.topics();
     let topics: Vec<Value> = topics
         .iter()
-        .map(|topic| json!({ "name": topic.name, "partitions": topic.partitions.len() }))
+        .map(|topic| json!({ "name": topic.name, "partitions": topic.partitions.len(), "view": topic.source.is_some() }))
         .collect();
     let files = [
         ("cluster.json", broker::cluster(&ask.visitor)?.to_string()),

@@ -83,13 +83,19 @@ impl<'a> Names<'a> {
         self.known.get(name)?.as_ref()
     }
 
+    /// The id of a topic, and that of the topic which has its offsets.
+    fn ids(&mut self, name: &str) -> Option<(TopicId, TopicId)> {
+        self.find_topic(name)
+            .map(|topic| (topic.id, topic.log_id()))
+    }
+
     /// A commit as a position, with its lag.
     fn place(
         tables: &Tables,
-        topic: TopicId,
+        (topic, log): (TopicId, TopicId),
         (_, partition, offset): &(String, PartitionId, i64),
     ) -> Option<(Place, u64)> {
-        let lag = tables.lag(topic, *partition, *offset)?;
+        let lag = tables.lag(log, *partition, *offset)?;
         let at = TopicPartition {
             topic,
             partition: *partition,
@@ -107,7 +113,7 @@ impl<'a> Names<'a> {
             if of_topic.0 != commit.0 {
                 lag.end_topic(std::mem::replace(&mut of_topic, (commit.0.clone(), 0)));
                 lag.topics += 1;
-                id = self.find_topic(&commit.0).map(|topic| topic.id);
+                id = self.ids(&commit.0);
             }
             let place = id.and_then(|id| Self::place(tables, id, commit));
             let Some((place, records)) = place else {
@@ -306,10 +312,10 @@ pub(crate) async fn describe(ask: Ask) -> Result<Answer, Problem> {
     let places: Vec<Place> = lag.places.iter().map(|(place, _)| *place).collect();
     let behind = lag::measure(&ask.desk, &places).await;
     let partitions = group.commits.iter().map(|commit| {
-        let id = names.find_topic(&commit.0).map(|topic| topic.id);
+        let id = names.ids(&commit.0);
         let place = id.and_then(|id| Names::place(&tables, id, commit));
         let (topic, at, offset) = commit;
-        let row = id.and_then(|topic| tables.partition(topic, *at));
+        let row = id.and_then(|(_, log)| tables.partition(log, *at));
         let records = place.map(|(_, records)| records);
         let found = place.and_then(|(place, _)| behind.get(&place));
         let at_end = records == Some(0);

@@ -81,6 +81,8 @@ struct Row {
     newest: Option<i64>,
     rates: Option<Rates>,
     groups: Option<usize>,
+    /// What a view shows; `null` for a topic with logs.
+    shows: Value,
 }
 
 const COLUMNS: &[Column<Row>] = &[
@@ -98,18 +100,25 @@ const COLUMNS: &[Column<Row>] = &[
 ];
 
 impl Row {
-    fn of(view: TopicView, tables: &Tables, readers: Option<&BTreeMap<&str, usize>>) -> Self {
+    fn of(
+        visitor: &Visitor,
+        view: TopicView,
+        tables: &Tables,
+        readers: Option<&BTreeMap<&str, usize>>,
+    ) -> Self {
+        let logs = view.source.as_ref().map_or(view.partitions.len(), |_| 0);
         let rows = || tables.of_topic(&view);
         let held = |row: &api::survey::PartitionRow| {
             row.high_watermark.get().saturating_sub(row.log_start.get())
         };
         Self {
             records: rows().map(held).sum(),
-            unknown: view.partitions.len().saturating_sub(rows().count()),
+            unknown: logs.saturating_sub(rows().count()),
             bytes: rows().map(|row| row.bytes).sum(),
             newest: rows().filter_map(|row| row.newest).max(),
             rates: tables.rates(view.id),
             groups: readers.map(|all| all.get(view.name.as_str()).copied().unwrap_or(0)),
+            shows: shows(visitor, &view),
             view,
         }
     }
@@ -129,8 +138,23 @@ impl Row {
             "bytes_in_per_second": rate(|rates| rates.bytes_in),
             "bytes_out_per_second": rate(|rates| rates.bytes_out),
             "groups": self.groups,
+            "view": self.shows,
         })
     }
+}
+
+/// The source and the rule of a view. They are configs, so a visitor without the right to those learns only that it is one.
+fn shows(visitor: &Visitor, topic: &TopicView) -> Value {
+    let Some(source) = &topic.source else {
+        return Value::Null;
+    };
+    let may_see = visitor.may(Operation::DescribeConfigs, Resource::Topic(&topic.name));
+    let source = Some(source).filter(|_| may_see);
+    json!({
+        "of": source.map(|source| &source.name),
+        "filter": source.and_then(|source| source.filter.as_ref()),
+        "newest": source.map(|source| source.is_newest),
+    })
 }
 
 /// A time as people and programs read it; `null` if there is none.
@@ -159,7 +183,7 @@ pub(crate) async fn list(ask: Ask) -> Result<Answer, Problem> {
     let has_internal = flag(&ask.query, "internal")?;
     let topics = ask.visitor.topics().into_iter();
     let topics = topics.filter(|topic| has_internal || !topic.is_internal);
-    let row = |view| Row::of(view, &tables, readers.as_ref());
+    let row = |view| Row::of(&ask.visitor, view, &tables, readers.as_ref());
     let list = List {
         rows: topics.map(row).collect(),
         name: |row: &Row| &row.view.name,
@@ -177,7 +201,7 @@ pub(crate) async fn describe(ask: Ask) -> Result<Answer, Problem> {
     let view = find(&ask.visitor, ask.name(0))?;
     let tables = ask.visitor.tables().await?;
     let readers = readers(&tables);
-    let mut shown = Row::of(view, &tables, readers.as_ref()).json();
+    let mut shown = Row::of(&ask.visitor, view, &tables, readers.as_ref()).json();
     shown["may"] = json!(ask.visitor.allowed(Resource::Topic(ask.name(0))));
     Ok(Answer::json(&shown))
 }
@@ -192,7 +216,8 @@ pub(crate) async fn partitions(ask: Ask) -> Result<Answer, Problem> {
     let shards = ask.visitor.cores()?.shards();
     let one = |partition: &api::metadata::PartitionView| {
         let at = partition.partition;
-        let row = tables.partition(view.id, at);
+        let row = tables.partition(view.log_id(), at);
+        let own = row.filter(|_| view.source.is_none());
         let core = ask.desk.core_of(
             model::ids::TopicPartition {
                 topic: view.id,
@@ -208,8 +233,8 @@ pub(crate) async fn partitions(ask: Ask) -> Result<Answer, Problem> {
             "core": core.map(|(_, shard)| shard.get()),
             "start": row.map(|row| row.log_start.get()),
             "end": row.map(|row| row.high_watermark.get()),
-            "size_bytes": row.map(|row| row.bytes),
-            "newest": time(row.and_then(|row| row.newest)),
+            "size_bytes": row.map(|_| own.map_or(0, |row| row.bytes)),
+            "newest": time(own.and_then(|row| row.newest)),
         })
     };
     let items: Vec<Value> = view.partitions.iter().map(one).collect();
@@ -303,13 +328,21 @@ pub(crate) async fn delete(ask: Ask) -> Result<Answer, Problem> {
         let tables = ask.visitor.tables().await?;
         let readers = readers(&tables);
         let what = format!("topic {}", view.name);
-        let row = Row::of(view, &tables, readers.as_ref());
+        let views = ask.desk.views().into_iter();
+        let views = match views
+            .filter(|one| one.id != view.id && one.log_id() == view.id)
+            .count()
+        {
+            0 => String::new(),
+            count => format!("; its {count} views are deleted with it"),
+        };
+        let row = Row::of(&ask.visitor, view, &tables, readers.as_ref());
         let groups = row.groups.map_or_else(
             || "; which groups read it is not known now".to_owned(),
             |groups| format!("; {groups} groups lose their offsets in it"),
         );
         let effect = format!(
-            "deletes {}{} records in {} partitions for good{groups}",
+            "deletes {}{} records in {} partitions for good{groups}{views}",
             if row.unknown > 0 && !ask.desk.peers().is_empty() {
                 "at least "
             } else {
@@ -318,6 +351,10 @@ pub(crate) async fn delete(ask: Ask) -> Result<Answer, Problem> {
             row.records,
             row.view.partitions.len()
         );
+        let effect = match row.view.source {
+            Some(_) => format!("deletes the view, and no record of its source{groups}"),
+            None => effect,
+        };
         return Ok(plan(&[step(&what, &row.json(), &Value::Null, &effect)]));
     }
     let topics = vec![TopicKey::Id(view.id)];

@@ -231,6 +231,7 @@ fn partition(error: &PartitionError) -> Code {
         PartitionError::Storage(_) => Code::KafkaStorageError,
         // Retriable in every producer, without a metadata refresh.
         PartitionError::Busy => Code::NotEnoughReplicas,
+        PartitionError::View => Code::PolicyViolation,
     }
 }
 
@@ -329,6 +330,7 @@ pub(crate) fn metadata(error: &MetadataError) -> Code {
         MetadataError::InvalidAssignment(_) => Code::InvalidReplicaAssignment,
         MetadataError::UnknownBroker(_) => Code::BrokerIdNotRegistered,
         MetadataError::NotMoving => Code::NoReassignmentInProgress,
+        MetadataError::View(_) => Code::PolicyViolation,
         MetadataError::InvalidConfig(_) => Code::InvalidConfig,
         MetadataError::InvalidRequest(_) => Code::InvalidRequest,
         MetadataError::Policy(_) | MetadataError::LimitReached(_) => Code::PolicyViolation,

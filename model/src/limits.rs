@@ -383,3 +383,21 @@ pub mod keys {
     /// How long such a request may wait. An errand lasts longer, so a relayed append learns that it was not written.
     pub const WAIT_MAX: Duration = Duration::from_secs(3);
 }
+
+/// Views.
+pub mod view {
+    /// Views of one cluster. Each holds a compiled filter in every broker's metadata.
+    pub const VIEWS_MAX: usize = 10_000;
+    /// Work that one core does for all views in one round, in bytes scanned: about 250 µs. A larger batch is judged whole.
+    pub const ROUND_WORK_BYTES: usize = 256 << 10;
+    /// Work after which a fetch is answered with the records that it has, in bytes scanned.
+    pub const ANSWER_WORK_BYTES: usize = 4 << 20;
+    /// Bytes of records that are joined in one batch of an answer. A core compresses them in one go.
+    pub const JOINED_BYTES_MAX: usize = 64 << 10;
+    /// Fetches of one core that keep records between their turns. Further ones are answered at once.
+    pub const HOLDERS_MAX: usize = 16;
+    /// Fetches of one connection from the views of one partition. One request may name many views of it.
+    pub const FETCHES_PER_CONNECTION_MAX: usize = 1_024;
+    /// Ranges without a shown record that one core remembers, 64 bytes each.
+    pub const BLANKS_MAX: usize = 65_536;
+}

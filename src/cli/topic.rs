@@ -32,7 +32,7 @@ pub(super) const TOPIC_RESOURCE: i8 = 2;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Create topics.
+    /// Create topics, or views of a topic.
     Create(Create),
     /// List topics.
     List(List),
@@ -40,7 +40,7 @@ pub(crate) enum Verb {
     Describe(Describe),
     /// Add partitions or change configs.
     Alter(Alter),
-    /// Delete topics with all their records.
+    /// Delete topics with all their records and views.
     Delete(Delete),
 }
 
@@ -58,6 +58,15 @@ pub(crate) struct Create {
     /// Config override, repeatable.
     #[arg(short, long = "config", value_name = "KEY=VALUE")]
     configs: Vec<String>,
+    /// Make a view of this topic: it has no log, and shows the records of its source.
+    #[arg(long, value_name = "SOURCE", conflicts_with_all = ["partitions", "replicas"])]
+    view_of: Option<String>,
+    /// Show only the records that match, such as 'header.region == "eu" && value.px > 100'.
+    #[arg(long, value_name = "CEL", requires = "view_of")]
+    filter: Option<String>,
+    /// Show only the newest record of each key.
+    #[arg(long, requires = "view_of")]
+    newest: bool,
     /// Do not fail if the topic exists.
     #[arg(long)]
     if_not_exists: bool,
@@ -132,11 +141,21 @@ pub(crate) fn run(verb: &Verb) -> Result<(), Failure> {
 }
 
 fn create(args: &Create) -> Result<(), Failure> {
-    let configs = args
+    let mut configs = args
         .configs
         .iter()
         .map(|text| key_value(text))
         .collect::<Result<Vec<_>, _>>()?;
+    let of_view = [
+        (api::view::OF, args.view_of.clone()),
+        (api::view::FILTER, args.filter.clone()),
+        (api::view::NEWEST, args.newest.then(|| "true".to_owned())),
+    ];
+    configs.extend(
+        of_view
+            .into_iter()
+            .filter_map(|(key, value)| Some((key.to_owned(), value?))),
+    );
     let mut cluster = args.remote.open()?;
     let mut request = CreateTopicsRequest::default();
     request.timeout_ms = args.remote.timeout_ms();

@@ -34,6 +34,7 @@ impl From<&MetadataError> for &'static Kind {
             MetadataError::InvalidConfig(_) => INVALID_CONFIG,
             MetadataError::InvalidRequest(_) | MetadataError::NotMoving => CONTRADICTION,
             MetadataError::Policy(_) => OWN_TOPIC,
+            MetadataError::View(_) => super::VIEW,
             MetadataError::UnknownCredential | MetadataError::UnacceptableCredential(_) => {
                 CONTRADICTION
             }
@@ -62,6 +63,7 @@ impl From<&PartitionError> for &'static Kind {
             | PartitionError::UnknownLeaderEpoch { .. } => NOT_LEADER,
             PartitionError::Storage(_) => STORAGE,
             PartitionError::Busy => BUSY,
+            PartitionError::View => super::VIEW,
             PartitionError::Denied(_) => DENIED,
         }
     }

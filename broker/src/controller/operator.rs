@@ -87,6 +87,7 @@ pub fn locate(
     topic: &str,
     partition: PartitionId,
 ) -> Result<TopicPartition, ElectionError> {
+    image.refuse_view(topic)?;
     let found = image
         .topic_by_name(topic)
         .or_else(|| image.side_by_name(topic));

@@ -197,7 +197,7 @@ enums! {
     SurveyReply { 0 Partitions(one), 1 Bytes(one), 2 Groups(one), 22 Called(one); _ => NO_LAYOUT }
     PartitionError {
         0 UnknownTopicOrPartition, 1 UnknownTopicId, 2 NotLeader, 3 LedBy(one), 4 FencedLeaderEpoch { got, current },
-        5 UnknownLeaderEpoch { got, current }, 6 Storage(one), 7 Busy; Self::Denied(_) => NO_LAYOUT
+        5 UnknownLeaderEpoch { got, current }, 6 Storage(one), 7 Busy, 16 View; Self::Denied(_) => NO_LAYOUT
     }
     AppendError {
         0 Partition(one), 1 TooLarge { bytes, limit }, 2 LargerThanSegment { bytes }, 3 InvalidRecord(one),

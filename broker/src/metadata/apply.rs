@@ -10,6 +10,7 @@ mod duties;
 mod moves;
 mod replicas;
 mod sides;
+mod views;
 
 use std::sync::Arc;
 
@@ -237,6 +238,9 @@ impl Step {
 
     fn create(&mut self, spec: &TopicSpec) -> Result<(), MetadataError> {
         self.check_new(spec)?;
+        if let Some(source) = spec.view_of() {
+            return self.create_view(spec, source);
+        }
         debug_assert!(
             self.image.topic(spec.id).is_none(),
             "a creation replaces no topic"
@@ -261,14 +265,13 @@ impl Step {
     fn create_for(&mut self, owner: &str, spec: &TopicSpec) -> Result<(), MetadataError> {
         // A topic that exists is reported as such, also to a user at the limit.
         self.check_new(spec)?;
-        self.image
-            .check_partitions_of(owner, spec.assignment.len())?;
+        self.image.check_partitions_of(owner, spec.weight())?;
         self.create(spec)?;
         debug_assert!(
             self.image.creator(spec.id).is_none(),
             "a new topic counts for nobody yet"
         );
-        self.image.owners.add(owner, spec.id, spec.assignment.len());
+        self.image.owners.add(owner, spec.id, spec.weight());
         Ok(())
     }
 
@@ -307,19 +310,20 @@ impl Step {
 
     fn check_new(&self, spec: &TopicSpec) -> Result<(), MetadataError> {
         names::check(&spec.name)?;
-        if self.image.topic_by_name(&spec.name).is_some() {
+        if self.image.has_name(&spec.name) {
             return Err(MetadataError::TopicExists(spec.name.clone()));
         }
         if let Some(other) = self.image.colliding_topic(&spec.name) {
             return Err(collision(&spec.name, other));
         }
-        let is_used = spec.id.is_none()
-            || self.image.topic(spec.id).is_some()
-            || self.image.is_deleted(spec.id);
-        if is_used {
+        if self.image.is_id_used(spec.id) {
             return Err(MetadataError::InvalidRequest(
                 "topic id is already used".to_owned(),
             ));
+        }
+        if spec.view_of().is_some() {
+            let what = || MetadataError::InvalidAssignment("a view has no replicas".to_owned());
+            return spec.assignment.is_empty().then_some(()).ok_or_else(what);
         }
         self.image.check_room(1, spec.assignment.len())?;
         self.check_members(&spec.assignment)?;
@@ -327,6 +331,14 @@ impl Step {
     }
 
     fn delete(&mut self, id: &TopicId) -> Result<(), MetadataError> {
+        if let Some(view) = self.image.view(*id).cloned() {
+            self.delete_view(&view);
+            return Ok(());
+        }
+        // A request may name a view behind its source, which has taken the view along.
+        if self.image.tombstones.get(id) == Some(&self.image.index) {
+            return Ok(());
+        }
         let topic = self
             .image
             .topic(*id)
@@ -337,6 +349,9 @@ impl Step {
                 "topic {} is internal",
                 topic.name
             )));
+        }
+        for view in Vec::from_iter(self.image.views_of(*id).cloned()) {
+            self.delete_view(&view);
         }
         let side = self.image.side_topic(*id).cloned();
         for one in [topic].into_iter().chain(side) {
@@ -372,6 +387,8 @@ impl Step {
         let mut topic = TopicState::clone(topic);
         let logs = 1 + usize::from(self.image.side_topic(topic.id).is_some());
         self.image.check_room(0, logs * added.len())?;
+        let views = self.image.views_of(topic.id).count();
+        self.image.check_shown_partitions(views * added.len())?;
         self.check_members(added)?;
         check_assignment(added)?;
         check_partition_count(topic.partitions.len() + added.len())?;
@@ -407,12 +424,16 @@ impl Step {
     }
 
     fn alter_topic(&mut self, name: &str, wanted: &ConfigChange) -> Result<(), MetadataError> {
+        if let Some(view) = self.image.view_by_name(name).cloned() {
+            return self.alter_view(&view, wanted);
+        }
         let topic = self
             .image
             .topic_by_name(name)
             .ok_or(MetadataError::UnknownTopic)?;
         let base = |key: &str| change::list_base(&self.image, key);
         let mut configs = change::changed(&topic.configs, wanted, base)?;
+        super::views::check_no_view_configs(&configs)?;
         super::headers::keep_mark(topic, &mut configs);
         // Replacing all configs must neither open a mirrored topic for writers nor forget a chosen factor.
         for key in [mirrors::MARK, FACTOR_MARK] {

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use model::ids::{BrokerId, ShardId, TopicPartition};
 
 use super::codec::encode_image;
-use super::view::{replication_view, topic_view};
+use super::view::{describe_topic, describe_view, replication_view, topic_view};
 use super::{Image, goals, shard_of};
 
 impl Catalogue for Image {
@@ -31,8 +31,13 @@ impl Catalogue for Image {
             .collect()
     }
 
+    fn views(&self) -> Vec<TopicView> {
+        let all = self.views().filter_map(|view| describe_view(self, view));
+        all.collect()
+    }
+
     fn topic(&self, key: &TopicKey) -> Option<TopicView> {
-        self.resolve(key).map(|topic| topic_view(self, topic))
+        describe_topic(self, key).ok()
     }
 
     fn side_topic(&self, name: &str) -> Option<TopicView> {
@@ -70,6 +75,8 @@ impl Catalogue for Image {
     }
 
     fn owner(&self, tp: TopicPartition, shards: u16) -> Option<(BrokerId, ShardId)> {
+        let topic = self.view(tp.topic).map_or(tp.topic, |view| view.source);
+        let tp = TopicPartition { topic, ..tp };
         let leader = self.partition(tp)?.leader?;
         let profile = self
             .broker(leader)
@@ -111,7 +118,7 @@ impl Catalogue for Image {
     }
 
     fn topic_count(&self) -> usize {
-        self.topic_count()
+        self.topic_count() + self.view_count()
     }
 
     fn partition_count(&self) -> u64 {

@@ -14,6 +14,7 @@ mod quotas;
 pub(crate) mod replicas;
 pub mod snapshot;
 mod users;
+mod views;
 
 pub use command::{decode_command, encode_command};
 pub use snapshot::{decode_image, decode_image_upto, encode_image};

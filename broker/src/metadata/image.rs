@@ -38,6 +38,7 @@ pub struct Image {
     pub(super) by_name: RedBlackTreeMapSync<String, Arc<TopicState>>,
     /// Name with `.` as `_` → name: two topics may not differ in that alone.
     pub(super) by_folded_name: RedBlackTreeMapSync<String, String>,
+    pub(super) views: super::views::Views,
     pub(super) tombstones: RedBlackTreeMapSync<TopicId, MetaIndex>,
     pub(super) tombstone_order: RedBlackTreeSetSync<(MetaIndex, TopicId)>,
     pub(super) brokers: RedBlackTreeMapSync<BrokerId, BrokerState>,
@@ -156,11 +157,13 @@ impl Image {
         self.partitions
     }
 
-    /// The topic whose name equals `name` when `.` and `_` are taken for the same.
+    /// The topic or view whose name equals `name` when `.` and `_` are taken for the same.
     #[must_use]
     pub fn colliding_topic(&self, name: &str) -> Option<&str> {
-        self.by_folded_name
-            .get(&names::fold(name))
+        let folded = names::fold(name);
+        let found = self.by_folded_name.get(&folded);
+        found
+            .or_else(|| self.views.by_folded_name.get(&folded))
             .map(String::as_str)
     }
 
@@ -361,6 +364,9 @@ impl Image {
         let old = self.topic(topic.id).map_or(0, |old| old.partitions.len());
         let added = (topic.partitions.len() - old) as u64;
         self.partitions += added;
+        if added > 0 {
+            self.views.partitions += added * self.views_of(topic.id).count() as u64;
+        }
         let topic = Arc::new(topic);
         if topic.is_side() {
             self.side_partitions += added;
@@ -421,6 +427,10 @@ impl Image {
             self.topic(topic.id).map(|stored| stored.partitions.len()),
             Some(topic.partitions.len()),
             "a topic leaves with the partitions that were counted"
+        );
+        debug_assert!(
+            self.views_of(topic.id).next().is_none(),
+            "views leave before their source"
         );
         assert!(self.by_id.remove_mut(&topic.id), "removed topic was there");
         if topic.is_side() {

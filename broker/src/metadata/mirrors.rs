@@ -100,9 +100,7 @@ pub fn plan_mirror(
             topic,
             source,
         } => {
-            let is_used =
-                source.is_none() || image.topic(source).is_some() || image.is_deleted(source);
-            let id = if is_used {
+            let id = if image.is_id_used(source) {
                 fresh_id(image, prng)
             } else {
                 source

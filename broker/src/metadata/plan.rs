@@ -24,7 +24,7 @@ use super::configs::value::Lookup;
 use super::image::ConfigMap;
 use super::placement::{Spread, place};
 use super::strength::{FACTOR_DEFAULT, FACTOR_MARK};
-use super::{Image, SIDE_PREFIX, TopicSpec, names, settings};
+use super::{Image, SIDE_PREFIX, TopicSpec, names, settings, views};
 use crate::config::BrokerConfig;
 
 pub mod alter;
@@ -60,13 +60,16 @@ fn plan_one(
         let what = format!("names that begin with {SIDE_PREFIX} are reserved: choose another");
         return Err(MetadataError::InvalidTopic(what));
     }
-    if image.topic_by_name(&topic.name).is_some() {
+    if image.has_name(&topic.name) {
         return Err(MetadataError::TopicExists(topic.name.clone()));
     }
     if let Some(other) = image.colliding_topic(&topic.name) {
         return Err(collision(&topic.name, other));
     }
     let mut configs = checked_configs(image, config, &topic.configs)?;
+    if configs.iter().any(|(key, _)| key == api::view::OF) {
+        return views::plan_view(image, topic, id, configs);
+    }
     room.check_topic()?;
     let assignment = match topic.assignment.is_empty() {
         true => automatic(lookup, room, topic, id)?,
@@ -162,10 +165,15 @@ impl Room {
 #[must_use]
 pub fn describe_created(image: &Image, config: &BrokerConfig, spec: &TopicSpec) -> CreatedTopic {
     let overrides: ConfigMap = spec.configs.iter().cloned().collect();
-    let replicas = spec.assignment.first().map_or(0, Vec::len);
+    let own = (
+        spec.assignment.len(),
+        spec.assignment.first().map_or(0, Vec::len),
+    );
+    let source = spec.view_of().and_then(|name| image.topic_by_name(name));
+    let (partitions, replicas) = source.map_or(own, |source| views::shape_of(source));
     CreatedTopic {
         id: spec.id,
-        partitions: u32::try_from(spec.assignment.len()).unwrap_or(u32::MAX),
+        partitions: u32::try_from(partitions).unwrap_or(u32::MAX),
         replication_factor: u16::try_from(replicas).unwrap_or(u16::MAX),
         configs: topic_entries(Lookup { image, config }, &overrides, |_| true),
     }
@@ -180,27 +188,24 @@ pub fn plan_delete(
 ) -> Vec<Result<TopicId, MetadataError>> {
     let resolved: Vec<Option<TopicId>> = topics
         .iter()
-        .map(|key| image.resolve(key).map(|topic| topic.id))
+        .map(|key| image.identify(key).map(|(_, id)| id))
         .collect();
     let mut ids: Vec<TopicId> = resolved.iter().flatten().copied().collect();
     ids.sort_unstable();
     let is_enabled = settings::is_enabled(image, config, "delete.topic.enable");
     let one = |key: &TopicKey| {
-        let topic = image.resolve(key).ok_or_else(|| unknown(key))?;
-        if is_repeated(&ids, topic.id) {
-            let what = format!("topic {} is named twice", topic.name);
+        let (name, id) = image.identify(key).ok_or_else(|| unknown(key))?;
+        if is_repeated(&ids, id) {
+            let what = format!("topic {name} is named twice");
             return Err(MetadataError::InvalidRequest(what));
         }
-        if topic.is_internal {
-            return Err(MetadataError::Policy(format!(
-                "topic {} is internal",
-                topic.name
-            )));
+        if image.topic(id).is_some_and(|topic| topic.is_internal) {
+            return Err(MetadataError::Policy(format!("topic {name} is internal")));
         }
         if !is_enabled {
             return Err(MetadataError::DeletionDisabled);
         }
-        Ok(topic.id)
+        Ok(id)
     };
     topics.iter().map(one).collect()
 }
@@ -246,6 +251,7 @@ fn plan_added(
     (name, total, manual): &(String, u32, Vec<Vec<BrokerId>>),
 ) -> Result<AddedPartitions, MetadataError> {
     let total = *total;
+    image.refuse_view(name)?;
     let topic = image
         .topic_by_name(name)
         .ok_or(MetadataError::UnknownTopic)?;
@@ -423,7 +429,10 @@ fn checked_configs(
         def.check_value(value)?;
         checked.insert(key.clone(), trimmed(value).to_owned());
     }
-    alter::check_together(Lookup { image, config }, &checked)?;
+    if !checked.contains_key(api::view::OF) {
+        views::check_no_view_configs(&checked)?;
+        alter::check_together(Lookup { image, config }, &checked)?;
+    }
     Ok(checked.into_iter().collect())
 }
 
@@ -439,7 +448,7 @@ fn unknown(key: &TopicKey) -> MetadataError {
 pub(super) fn fresh_id(image: &Image, prng: &mut Prng) -> TopicId {
     loop {
         let id = TopicId::from_bytes(prng.bytes16());
-        if !id.is_none() && image.topic(id).is_none() && !image.is_deleted(id) {
+        if !image.is_id_used(id) {
             return id;
         }
     }

@@ -41,6 +41,12 @@ impl Image {
         image.recovery = None;
         image.moving = rpds::RedBlackTreeSetSync::default();
         image.duties = rpds::RedBlackTreeMapSync::default();
+        for view in self
+            .views()
+            .filter(|view| !restoring.topics.contains(&view.source))
+        {
+            image.remove_view(view, self.index);
+        }
         for topic in self.topics_and_sides() {
             match restoring.topics.contains(&topic.id) {
                 true => image.put_topic(restored_topic(topic, restoring)),

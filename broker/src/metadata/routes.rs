@@ -81,11 +81,8 @@ impl Routes {
                 topic.partitions.is_sorted_by_key(|one| one.partition),
                 "both lists have the same order"
             );
-            for (partition, newer) in topic
-                .partitions
-                .iter_mut()
-                .zip(self.leaders.get(&topic.id).into_iter().flatten())
-            {
+            let leaders = self.leaders.get(&topic.log_id()).into_iter().flatten();
+            for (partition, newer) in topic.partitions.iter_mut().zip(leaders) {
                 (partition.leader, partition.leader_epoch) = *newer;
             }
         }

@@ -131,7 +131,7 @@ impl Image {
             return Ok(());
         }
         let side = partner_id(id);
-        if side.is_none() || self.topic(side).is_some() || self.is_deleted(side) {
+        if self.is_id_used(side) {
             let what = format!("the id of the side log of {} is already used", topic.name);
             return Err(MetadataError::InvalidRequest(what));
         }

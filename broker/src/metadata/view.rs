@@ -10,22 +10,26 @@ use api::metadata::{MetadataView, PartitionView, TopicFilter, TopicKey, TopicVie
 use api::replication::{NodeView, ReplicationView, WeakPartition, Weakness};
 use model::ids::PartitionId;
 
-use super::{Image, PartitionState, SIDE_PREFIX, TopicState, names};
+use super::{Image, PartitionState, SIDE_PREFIX, TopicState, ViewState, names};
 use crate::config::BrokerConfig;
 
 /// Answers a metadata request from an image.
 #[must_use]
 pub fn metadata_view(image: &Image, config: &BrokerConfig, filter: &TopicFilter) -> MetadataView {
     let topics = match filter {
-        TopicFilter::All => image
-            .topics()
-            .map(|topic| {
-                (
-                    TopicKey::Name(topic.name.clone()),
-                    Ok(topic_view(image, topic)),
-                )
-            })
-            .collect(),
+        TopicFilter::All => {
+            let views = image.views().filter_map(|view| describe_view(image, view));
+            let all = image
+                .topics()
+                .map(|topic| topic_view(image, topic))
+                .chain(views);
+            let mut all =
+                Vec::from_iter(all.map(|one| (TopicKey::Name(one.name.clone()), Ok(one))));
+            if image.view_count() > 0 {
+                all.sort_by(|(one, _), (next, _)| one.cmp(next));
+            }
+            all
+        }
         TopicFilter::These(keys) => keys
             .iter()
             .map(|key| (key.clone(), describe_topic(image, key)))
@@ -58,7 +62,31 @@ pub fn topic_view(image: &Image, topic: &TopicState) -> TopicView {
         id: topic.id,
         is_internal: topic.is_internal,
         partitions,
+        source: None,
     }
+}
+
+/// A view as clients see it: a topic with the partitions of its source.
+#[must_use]
+pub fn describe_view(image: &Image, view: &ViewState) -> Option<TopicView> {
+    let topic = topic_view(image, image.topic(view.source)?);
+    let filter = view
+        .configs
+        .get(api::view::FILTER)
+        .filter(|text| !text.is_empty());
+    let source = api::view::Source {
+        id: topic.id,
+        name: topic.name,
+        filter: filter.cloned(),
+        is_newest: view.rule.as_ref().is_some_and(|rule| rule.is_newest),
+    };
+    Some(TopicView {
+        name: view.name.clone(),
+        id: view.id,
+        is_internal: false,
+        partitions: topic.partitions,
+        source: Some(Box::new(source)),
+    })
 }
 
 /// The state of brokers and replicas.
@@ -184,10 +212,12 @@ fn partition_view(image: &Image, partition: PartitionId, state: &PartitionState)
     }
 }
 
-fn describe_topic(image: &Image, key: &TopicKey) -> Result<TopicView, MetadataError> {
+pub(super) fn describe_topic(image: &Image, key: &TopicKey) -> Result<TopicView, MetadataError> {
     match image.resolve(key) {
         Some(topic) => Ok(topic_view(image, topic)),
-        None => Err(missing(key)),
+        None => (image.resolve_view(key))
+            .and_then(|view| describe_view(image, view))
+            .ok_or_else(|| missing(key)),
     }
 }
 

@@ -153,7 +153,7 @@ fn end_of(records: &Records) -> Option<Offset> {
 }
 
 /// Returns where the consumer's log has diverged, if it has.
-fn check(
+pub(crate) fn check(
     (log, bounds): (LogId, &Visible),
     store: &Store,
     fetch: &Fetch,

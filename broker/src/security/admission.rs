@@ -301,11 +301,13 @@ impl State {
         ) {
             return Err(Refusal::NotAudited(failure));
         }
-        let topic = self.image.resolve(key).cloned();
-        let topic = topic.ok_or(Refusal::Partition(PartitionError::UnknownTopicOrPartition))?;
+        let image = Arc::clone(&self.image);
+        let (name, _) = image
+            .identify(key)
+            .ok_or(Refusal::Partition(PartitionError::UnknownTopicOrPartition))?;
         // Without a stamp the next request is a first use again, so a dropped event is made up for.
-        if crowded.is_some() || self.stamp(origin, (key, &topic.name), operation) {
-            let (mut judge, resource) = (self.judge(now, identity), Resource::Topic(&topic.name));
+        if crowded.is_some() || self.stamp(origin, (key, name), operation) {
+            let (mut judge, resource) = (self.judge(now, identity), Resource::Topic(name));
             judge.note(operation, resource, judge.decide(operation, resource));
         }
         Ok(())

@@ -182,7 +182,7 @@ impl<'a> Judge<'a> {
     {
         match key {
             TopicKey::Name(name) => Some(name),
-            TopicKey::Id(_) => self.image.resolve(key).map(|topic| topic.name.as_str()),
+            TopicKey::Id(_) => self.image.identify(key).map(|(name, _)| name),
         }
     }
 }

@@ -163,7 +163,7 @@ impl Shard {
         let mut names = BTreeSet::new();
         for key in keys {
             let TopicKey::Name(name) = key else { continue };
-            if names.len() < AUTO_CREATE_MAX && self.image.topic_by_name(name).is_none() {
+            if names.len() < AUTO_CREATE_MAX && !self.image.has_name(name) {
                 names.insert(name);
             }
         }
@@ -193,8 +193,7 @@ impl Shard {
         let config = &self.config.broker;
         let mut planned = plan_create_all(&self.image, config, &topics, &mut self.prng);
         debug_assert_eq!(planned.len(), topics.len(), "every topic gets an answer");
-        let partitions = |spec: &TopicSpec| spec.assignment.len();
-        self.bill(now, terms.bill.as_ref(), &mut planned, partitions);
+        self.bill(now, terms.bill.as_ref(), &mut planned, TopicSpec::weight);
         let specs: Vec<TopicSpec> = planned
             .iter()
             .filter_map(|one| one.as_ref().ok())
@@ -235,7 +234,7 @@ impl Shard {
         debug_assert_eq!(planned.len(), topics.len(), "every topic gets an answer");
         let partitions = |id: &TopicId| {
             let topic = self.image.topic(*id);
-            topic.map_or(0, |topic| topic.partitions.len())
+            topic.map_or(1, |topic| topic.partitions.len())
         };
         self.bill(now, bill, &mut planned, partitions);
         let ids: Vec<TopicId> = planned
@@ -244,15 +243,16 @@ impl Shard {
             .copied()
             .collect();
         debug_assert!(
-            ids.iter().all(|id| self
-                .image
-                .topic(*id)
-                .is_some_and(|topic| !topic.is_internal)),
+            ids.iter().all(|id| self.image.view(*id).is_some()
+                || self
+                    .image
+                    .topic(*id)
+                    .is_some_and(|topic| !topic.is_internal)),
             "only existing topics of clients are deleted"
         );
         let name_of = |key: &TopicKey| match key {
             TopicKey::Name(name) => Some(name.clone()),
-            TopicKey::Id(_) => self.image.resolve(key).map(|topic| topic.name.clone()),
+            TopicKey::Id(_) => self.image.identify(key).map(|(name, _)| name.to_owned()),
         };
         let named: Vec<_> = topics
             .into_iter()

@@ -152,10 +152,7 @@ impl Shard {
         partition: PartitionId,
     ) -> Result<LogId, PartitionError> {
         let Some(topic) = self.image.resolve(key) else {
-            return Err(match key {
-                TopicKey::Name(_) => PartitionError::UnknownTopicOrPartition,
-                TopicKey::Id(_) => PartitionError::UnknownTopicId,
-            });
+            return Err(self.without_log(key));
         };
         let tp = TopicPartition {
             topic: topic.id,

@@ -83,8 +83,12 @@ impl Shard {
     pub(super) fn partition_of(&self, command: &Command) -> Option<TopicPartition> {
         match command.route() {
             Route::Partition(key, partition) => {
+                let topic = self
+                    .image
+                    .resolve(key)
+                    .or_else(|| self.image.source_of(key));
                 let tp = TopicPartition {
-                    topic: self.image.resolve(key)?.id,
+                    topic: topic?.id,
                     partition,
                 };
                 self.image.partition(tp).map(|_| tp)

@@ -88,6 +88,9 @@ impl Shard {
         if fetch.rack.is_some() && self.peers.is_active {
             return match self.locate_near(now, origin, &fetch) {
                 Ok(log) => self.advance_fetch(now, log, (origin, fetch)),
+                Err(ReadError::Partition(PartitionError::View)) => {
+                    self.fetch_view(now, origin, fetch)
+                }
                 Err(error) => self.reply_fetched(origin, Err(error)),
             };
         }
@@ -97,7 +100,7 @@ impl Shard {
         }
     }
 
-    /// Only a backup reads a side log, which no other command can locate.
+    /// A view has no log to locate. Only a backup reads a side log, which no other command can locate.
     #[cold]
     fn fetch_unlocated(
         &mut self,
@@ -105,6 +108,9 @@ impl Shard {
         (origin, fetch): (Origin, Fetch),
         error: PartitionError,
     ) {
+        if error == PartitionError::View {
+            return self.fetch_view(now, origin, fetch);
+        }
         let side = self.image.side_for_backup(origin, &fetch);
         match side.and_then(|side| self.directory.log_of(side)) {
             Some(log) => self.advance_fetch(now, log, (origin, fetch)),
@@ -123,7 +129,7 @@ impl Shard {
             .find_partition(topic, *partition)
             .and_then(|tp| self.replica_log(tp))
         else {
-            return;
+            return self.cancel_view_fetch(origin);
         };
         let Some(waiter) = self.take_fetch(log, origin) else {
             return;
@@ -177,11 +183,13 @@ impl Shard {
     fn wake_watchers(&mut self, log: LogId) {
         self.wake_delays(log);
         self.wake_keys(log);
+        self.wake_views(log);
     }
 
     /// Queues every fetch: its range or epoch may not be right any more.
     pub(super) fn wake_all_readers(&mut self, log: LogId) {
         self.queue_fetches(log, |_| true);
+        self.wake_views(log);
     }
 
     /// Queues the requests that waited for a disk read.

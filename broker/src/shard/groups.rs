@@ -18,8 +18,8 @@ use super::{Shard, notary, queues};
 use crate::config::BrokerConfig;
 use crate::coordinator::{Output, Place, Topics, TopicsVersion, WriteId, batch_of};
 use crate::metadata::{
-    Image, MetadataCommand, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, group_partition, plan_create_all,
-    transactions_topic,
+    Image, MetadataCommand, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicState, group_partition,
+    plan_create_all, transactions_topic,
 };
 
 /// The image, as the coordinator looks topics up.
@@ -27,9 +27,16 @@ pub(super) struct ImageTopics<'a>(pub(super) &'a Image, pub(super) &'a BrokerCon
 
 impl Topics for ImageTopics<'_> {
     fn resolve(&self, key: &TopicKey) -> Option<(String, TopicId, u32)> {
-        let topic = self.0.resolve(key)?;
-        let count = u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX);
-        Some((topic.name.clone(), topic.id, count))
+        let count = |topic: &TopicState| u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX);
+        if let Some(topic) = self.0.resolve(key) {
+            return Some((topic.name.clone(), topic.id, count(topic)));
+        }
+        let view = self.0.resolve_view(key)?;
+        Some((
+            view.name.clone(),
+            view.id,
+            count(self.0.topic(view.source)?),
+        ))
     }
 
     fn keeper_of(&self, group: &str) -> Option<(String, PartitionId)> {
@@ -44,7 +51,7 @@ impl Topics for ImageTopics<'_> {
 
     fn version(&self) -> TopicsVersion {
         TopicsVersion {
-            topics: self.0.topic_count(),
+            topics: self.0.topic_count() + self.0.view_count(),
             partitions: self.0.partition_count(),
             deleted: self.0.last_deletion(),
             acls: self.0.acls().edition(),
@@ -66,7 +73,7 @@ impl Topics for ImageTopics<'_> {
     }
 
     fn names_after(&self, name: &str, count: usize) -> Vec<String> {
-        self.0.names_after(name).take(count).cloned().collect()
+        self.0.all_names_after(name, count)
     }
 }
 

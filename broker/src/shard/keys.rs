@@ -226,7 +226,6 @@ impl Shard {
     }
 
     /// Wakes the parked fetches of a partition when its index has come further.
-    #[expect(dead_code, reason = "views call it")]
     pub(super) fn await_index(&mut self, log: LogId) {
         if let Some(indexed) = self.keys.partitions.get_mut(&log) {
             indexed.is_awaited = true;

@@ -28,6 +28,9 @@ impl Shard {
                 self.park_lookup(log, LookupWaiter { origin, query });
                 self.queue_lookups(log);
             }
+            Err(PartitionError::View) if let Some(topic) = self.offsets_behind(&query.topic) => {
+                self.list_offset(now, origin, ListOffset { topic, ..query });
+            }
             Err(error) => self.reply(origin, PartitionReply::Offset(Err(error.into()))),
         }
     }
@@ -51,8 +54,13 @@ impl Shard {
     }
 
     pub(super) fn epoch_end(&mut self, now: Now, origin: Origin, query: &EpochEnd) {
+        let source = self.offsets_behind(&query.topic);
         let located = self
-            .locate_leased(now, &query.topic, query.partition)
+            .locate_leased(
+                now,
+                source.as_ref().unwrap_or(&query.topic),
+                query.partition,
+            )
             .and_then(|log| self.directory.get(log).ok_or(PartitionError::NotLeader));
         let result = match located {
             Ok(partition) => lookup::epoch_end(partition, &self.store, query),
@@ -79,6 +87,11 @@ impl Shard {
             });
             shown.collect()
         });
+        // Tools that look for hanging transactions ask every topic.
+        let result = match result {
+            Err(PartitionError::View) => Ok(Vec::new()),
+            result => result,
+        };
         self.reply(origin, PartitionReply::Producers(result));
     }
 

@@ -75,6 +75,7 @@ fn resolve(image: &Image, wanted: Reassignment) -> (Vec<Planned<()>>, Targets) {
 }
 
 fn resolve_one(image: &Image, one: Move) -> Planned<(TopicPartition, Option<Vec<BrokerId>>)> {
+    image.refuse_view(&one.topic)?;
     let tp = locate(image, &one.topic, one.partition).map_err(|_| MetadataError::UnknownTopic)?;
     if one
         .target

@@ -83,6 +83,10 @@ fn target(lookup: Lookup<'_>, name: &str, source: PartitionId) -> Result<Target,
     let consent = "errors.deadletterqueue.group.enable";
     check_dead_letter_name(image, config, name)
         .map_err(|error| Obstacle::Refused(error.to_string()))?;
+    if image.view_by_name(name).is_some() {
+        let why = format!("topic {name} is a view and takes no records; fix: name another topic");
+        return Err(Obstacle::Refused(why));
+    }
     let Some(topic) = image.topic_by_name(name) else {
         return Err(
             match is_enabled(

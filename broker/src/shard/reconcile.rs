@@ -76,6 +76,7 @@ impl Shard {
                 Change::TopicDeleted(id) => {
                     self.drop_topic(now, *id);
                     deleted.extend(old.topic(*id).map(|topic| topic.name.clone()));
+                    deleted.extend(old.view(*id).map(|view| view.name.clone()));
                 }
                 Change::LevelRaised
                 | Change::NamedConfigChanged
@@ -89,6 +90,8 @@ impl Shard {
                 Change::Everything => {
                     let gone = old.topics().filter(|topic| image.topic(topic.id).is_none());
                     deleted.extend(gone.map(|topic| topic.name.clone()));
+                    let gone = old.views().filter(|view| image.view(view.id).is_none());
+                    deleted.extend(gone.map(|view| view.name.clone()));
                     self.quotas.replace(image.quotas().clone());
                     self.sync_store(now);
                 }
@@ -107,6 +110,7 @@ impl Shard {
         }
         self.groups.guest_mut().topics_deleted(&deleted);
         self.stir_all_queues();
+        self.review_views(now, changes);
         if let Some(guard) = &self.guard {
             guard.replace_image(image, changes);
             self.begin_weighing(now);

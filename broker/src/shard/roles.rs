@@ -306,6 +306,7 @@ impl Shard {
         self.leadership_ended(now, partition.tp);
         self.end_delays(log, error);
         self.end_keys(log, &error.clone().into());
+        self.end_views(log, error);
         self.fail_waiters(now, &mut partition.waiters, error);
         if let Some(mut replicated) = partition.replicated {
             self.relieve(now, (partition.tp, log), &replicated);
@@ -354,7 +355,7 @@ impl Shard {
 }
 
 /// The error for a consumer, which may have named a deleted topic by its id.
-fn read_error(error: &PartitionError, key: &TopicKey) -> ReadError {
+pub(super) fn read_error(error: &PartitionError, key: &TopicKey) -> ReadError {
     ReadError::Partition(match (error, key) {
         (PartitionError::UnknownTopicOrPartition, TopicKey::Id(_)) => {
             PartitionError::UnknownTopicId

@@ -222,6 +222,7 @@ impl Chores {
 const fn has_no_queue(error: &QueueError) -> bool {
     matches!(
         error,
-        QueueError::Partition(PartitionError::UnknownTopicId) | QueueError::Invalid(_)
+        QueueError::Partition(PartitionError::UnknownTopicId | PartitionError::View)
+            | QueueError::Invalid(_)
     )
 }

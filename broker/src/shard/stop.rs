@@ -61,6 +61,7 @@ impl Shard {
             self.finish_readers(log);
             self.end_delays(log, &PartitionError::NotLeader);
             self.end_keys(log, &PartitionError::NotLeader.into());
+            self.end_views(log, &PartitionError::NotLeader);
         }
         self.stop_links(now);
         self.end_calls();

@@ -355,7 +355,9 @@ const fn is_over(result: &Result<(), AppendError>) -> bool {
         Ok(())
             | Err(AppendError::ProducerFenced
                 | AppendError::Partition(
-                    PartitionError::UnknownTopicOrPartition | PartitionError::UnknownTopicId
+                    PartitionError::UnknownTopicOrPartition
+                        | PartitionError::UnknownTopicId
+                        | PartitionError::View
                 ))
     )
 }

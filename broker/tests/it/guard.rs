@@ -499,3 +499,65 @@ fn a_queue_needs_rights_on_its_group_and_its_topic_and_is_hidden_without() {
     )]));
     assert_eq!(ask(&mut rig, list), QueueReply::Listed(Ok(Vec::new())));
 }
+
+#[test]
+fn a_view_is_made_and_changed_only_by_who_may_read_its_source() {
+    use crate::views::{EU, new_view};
+    let mut rig = as_anna(annas(All, "v*"));
+    let is_denied = |error| matches!(error, MetadataError::Denied(_));
+    for source in ["t", " t", "missing"] {
+        assert!(is_denied(
+            rig.try_topic(new_view("v", source, &[EU])).unwrap_err()
+        ));
+    }
+    let twice = new_view("v", "v1", &[(api::view::OF, "t")]);
+    assert!(is_denied(rig.try_topic(twice).unwrap_err()));
+    rig.commit(&MetadataCommand::CreateAcls(annas(Read, "t")));
+    rig.try_topic(new_view("v", "t", &[])).unwrap();
+    rig.try_change("v", EU.0, Some(EU.1)).unwrap();
+    rig.commit(&MetadataCommand::DeleteAcls(annas(Read, "t")));
+    assert!(is_denied(rig.try_change("v", EU.0, None).unwrap_err()));
+    assert!(rig.try_change("v", api::view::OF, Some("v")).is_err());
+    assert_eq!(rig.image.view_by_name("v").unwrap().configs[EU.0], EU.1);
+    assert!(
+        rig.audited()
+            .iter()
+            .any(|event| event.starts_with("READ topic:t denied"))
+    );
+}
+
+#[test]
+fn the_reader_of_a_view_needs_no_right_to_its_source_and_gets_none() {
+    use crate::views::{EU, letters, new_view};
+    let mut rig = guarded(Required::Admin);
+    let view = rig.try_topic(new_view("v", "t", &[EU])).unwrap();
+    rig.append("t", letters("aB")).unwrap();
+    rig.commit(&MetadataCommand::CreateAcls(annas(Read, "v")));
+    rig.log_in(1, "anna");
+    assert_eq!(rig.shown("v", 0), ["B@1"]);
+    let source = rig.image.topic_by_name("t").unwrap().id;
+    let mut is_served = |topic| {
+        rig.fetch(api::partition::Fetch {
+            topic,
+            ..fetch("v", 0)
+        })
+        .is_ok()
+    };
+    assert!(is_served(TopicKey::Id(view)));
+    assert!(!is_served(TopicKey::Id(source)) && !is_served(named("t")));
+    rig.log_in(1, "bob");
+    assert!(rig.fetch(fetch("v", 0)).is_err());
+}
+
+#[test]
+fn a_view_counts_as_one_partition_of_its_creator() {
+    use crate::views::new_view;
+    let mut rig = as_anna(annas(All, "*"));
+    rig.limit_anna(Quota::Partitions, 4.0);
+    rig.try_create("wide", 3).unwrap();
+    rig.try_topic(new_view("v", "wide", &[])).unwrap();
+    let refused = rig.try_topic(new_view("w", "wide", &[]));
+    assert!(matches!(refused, Err(MetadataError::LimitReached(_))));
+    rig.delete_topic(named("wide")).unwrap();
+    rig.try_create("wider", 4).unwrap();
+}

@@ -64,3 +64,5 @@ mod survey;
 mod transactions;
 #[cfg(test)]
 mod trio;
+#[cfg(test)]
+mod views;

@@ -11,6 +11,7 @@ mod keys;
 mod moves;
 mod near;
 mod succession;
+mod views;
 mod watching;
 
 use api::error::{AppendError, PartitionError, ReadError};

@@ -25,7 +25,7 @@ use crate::disk::Hold;
 use crate::groups::{at, stable};
 use crate::rig::Rig;
 
-const ID: &str = "payments";
+pub(crate) const ID: &str = "payments";
 const GROUP: &str = "g";
 
 /// A broker with a topic `t`, on which a client looked for the coordinator of a transaction.
@@ -50,7 +50,7 @@ fn identity(reply: Reply) -> Result<Identity, TransactionError> {
     result
 }
 
-fn begin(rig: &mut Rig) -> Identity {
+pub(crate) fn begin(rig: &mut Rig) -> Identity {
     let begin = Begin {
         id: ID.to_owned(),
         timeout_ms: 60_000,
@@ -59,7 +59,11 @@ fn begin(rig: &mut Rig) -> Identity {
     identity(rig.ask(TransactionCommand::Begin(begin).into())).unwrap()
 }
 
-fn end(rig: &mut Rig, producer: Identity, wanted: Wanted) -> Result<Identity, TransactionError> {
+pub(crate) fn end(
+    rig: &mut Rig,
+    producer: Identity,
+    wanted: Wanted,
+) -> Result<Identity, TransactionError> {
     let end = End {
         id: ID.to_owned(),
         producer,
@@ -69,7 +73,7 @@ fn end(rig: &mut Rig, producer: Identity, wanted: Wanted) -> Result<Identity, Tr
     identity(rig.ask(TransactionCommand::End(end).into()))
 }
 
-fn membership() -> Membership {
+pub(crate) fn membership() -> Membership {
     Membership {
         id: ID.to_owned(),
         enrolment: Enrolment::Implicit,

@@ -295,9 +295,11 @@ impl Visitor {
             .acting_as(Arc::clone(self.principal())))
     }
 
-    /// The topics that the principal may describe, by name.
+    /// The topics and views that the principal may describe, by name.
     pub(crate) fn topics(&self) -> Vec<TopicView> {
         let mut topics = self.desk.topics();
+        topics.append(&mut self.desk.views());
+        topics.sort_by(|one, next| one.name.cmp(&next.name));
         topics.retain(|topic| self.may(Operation::Describe, Resource::Topic(&topic.name)));
         topics
     }

@@ -45,6 +45,7 @@ pub(crate) fn survey(tables: &Tables, topics: &[TopicView]) -> Vec<Listed> {
 fn of_topics(tables: &Tables, topics: &[TopicView]) -> Vec<Listed> {
     let mut by_traffic: Vec<_> = topics
         .iter()
+        .filter(|topic| topic.source.is_none())
         .map(|topic| (tables.traffic(topic.id), topic))
         .collect();
     by_traffic.sort_by_key(|(traffic, _)| Reverse(traffic.appended_bytes + traffic.fetched_bytes));
@@ -69,7 +70,7 @@ fn of_topics(tables: &Tables, topics: &[TopicView]) -> Vec<Listed> {
 fn of_groups(tables: &Tables, topics: &[TopicView]) -> Option<Listed> {
     let ids: BTreeMap<&str, _> = topics
         .iter()
-        .map(|topic| (topic.name.as_str(), topic.id))
+        .map(|topic| (topic.name.as_str(), topic.log_id()))
         .collect();
     let mut lags = Vec::new();
     for (name, group) in tables

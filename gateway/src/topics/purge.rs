@@ -55,6 +55,10 @@ struct Purge {
 /// There is no such topic, partition or position.
 pub(crate) async fn purge(ask: Ask) -> Result<Answer, Problem> {
     let topic = find(&ask.visitor, ask.name(0))?;
+    if topic.source.is_some() {
+        // A plan or a delayed purge would not meet the broker's refusal.
+        return Err(api::error::PartitionError::View.into());
+    }
     let wanted: Purge = ask.body_as()?;
     let wait = wait(wanted.after.as_deref())?;
     let is_dry_run = is_dry_run(&ask.query)?;

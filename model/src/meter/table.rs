@@ -163,6 +163,14 @@ crate::meters! {
         key_lookup_work: Counter = "rapidmq_key_lookup_bytes_total" Bytes ["core"],
         /// Appends that were refused because their condition did not hold.
         conflicts: Counter = "rapidmq_append_conflicts_total" Count ["core"],
+        /// Records that fetches from views looked at.
+        view_scanned: Counter = "rapidmq_view_scanned_records_total" Count ["core"],
+        /// The part of those records that the views showed.
+        view_matched: Counter = "rapidmq_view_matched_records_total" Count ["core"],
+        /// Records that views left out because they are too large or too deep for the filter, or cannot be read.
+        view_unjudged: Counter = "rapidmq_view_unjudged_records_total" Count ["core"],
+        /// Offsets that readers of views jumped over, because they were too far behind or the records had expired.
+        view_skipped: Counter = "rapidmq_view_skipped_records_total" Count ["core"],
         /// Queues that the core serves: one for each share group and partition.
         queues: Gauge = "rapidmq_queues" Count ["core"],
         /// Queues that are held up by waiting dead letters, damage or a full window. The log names the fix.

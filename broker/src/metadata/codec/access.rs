@@ -83,7 +83,7 @@ pub(super) fn put_records(out: &mut Writer, image: &Image) -> u64 {
     }
     for (topic, owner) in &image.owners.topics {
         debug_assert!(
-            image.topic(*topic).is_some(),
+            image.topic(*topic).is_some() || image.view(*topic).is_some(),
             "the decoder refuses a creator without a topic"
         );
         out.record(OWNER, |out| put_topic_id(out.text(owner), topic));
@@ -113,11 +113,11 @@ pub(super) fn take_owner_record(
     image: &mut Image,
 ) -> Result<(), DecodeError> {
     let (owner, id) = (take_owner(from)?, take_topic_id(from)?);
-    let topic = image.topic(id).filter(|_| image.creator(id).is_none());
-    let partitions = topic
-        .ok_or_else(|| illegal("topic of a creator", 0))?
-        .partitions
-        .len();
+    let partitions = image.topic(id).map(|topic| topic.partitions.len());
+    let partitions = partitions
+        .or_else(|| image.view(id).map(|_| 1))
+        .filter(|_| image.creator(id).is_none())
+        .ok_or_else(|| illegal("topic of a creator", 0))?;
     image.owners.add(&owner, id, partitions);
     Ok(())
 }

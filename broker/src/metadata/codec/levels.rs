@@ -42,6 +42,7 @@ pub const KINDS: &[(RangeInclusive<u8>, u8, u16)] = &[
     (96..=96, 2, 1),
     (102..=102, 1, REHEARSAL_LEVEL),
     (104..=104, 1, 1),
+    (112..=112, 1, 1),
 ];
 
 /// The revision of the encoding. It counts the known records, so every new kind or version raises it by itself.

@@ -21,7 +21,7 @@ use super::super::{BrokerState, Image, PartitionState, TopicState, names};
 use super::users::{put_token, put_user, take_token, take_user};
 use super::{
     NAME_BYTES_MAX, access, levels, membership, put_brokers, put_configs, put_list, put_topic_id,
-    quotas, replicas, take_brokers, take_configs, take_list, take_topic_id,
+    quotas, replicas, take_brokers, take_configs, take_list, take_topic_id, views,
 };
 
 const HEADER: RecordKind = RecordKind {
@@ -129,6 +129,7 @@ pub fn encode_image(image: &Image) -> Bytes {
         out.record(TOPIC, |out| put_topic(out, topic));
         records += 1;
     }
+    records += views::put_records(&mut out, image);
     records += membership::put_records(&mut out, &image.membership);
     records += replicas::put_records(&mut out, image);
     records += put_tombstones(&mut out, image);
@@ -232,6 +233,7 @@ pub fn decode_image_upto(bytes: &[u8], highest: u16) -> Result<Image, DecodeErro
             BROKER_CONFIG => take_broker_config(&mut record.body, &mut image)?,
             NAMED_CONFIG => take_named_config(&mut record.body, &mut image)?,
             TOPIC => take_topic(&mut record.body, &mut image)?,
+            views::VIEW => views::take_record(&mut record.body, &mut image)?,
             membership::MEMBERSHIP => image.membership = membership::take_record(&mut record.body)?,
             replicas::PROFILE | replicas::PROFILE_1 => {
                 replicas::take_profile_record(&mut record, &mut image)?
@@ -390,9 +392,7 @@ fn check_topic(image: &Image, topic: &TopicState) -> Result<(), DecodeError> {
         .partitions
         .saturating_add(topic.partitions.len() as u64);
     let is_legal = names::check(&topic.name).is_ok()
-        && !topic.id.is_none()
-        && image.topic(topic.id).is_none()
-        && !image.is_deleted(topic.id)
+        && !image.is_id_used(topic.id)
         && (topic.is_side()
             || image.colliding_topic(&topic.name).is_none()
                 && image.topic_count() < limits::TOPICS_MAX)
@@ -417,7 +417,8 @@ fn take_tombstones(from: &mut Reader<'_>, image: &mut Image) -> Result<(), Decod
     })?;
     for (index, id) in all {
         let is_full = image.tombstones.size() >= TOMBSTONES_MAX;
-        if is_full || image.is_deleted(id) || image.topic(id).is_some() {
+        if is_full || image.is_deleted(id) || image.topic(id).is_some() || image.view(id).is_some()
+        {
             return Err(illegal("tombstone", index.get()));
         }
         image.put_tombstone(id, index);

@@ -35,6 +35,8 @@ pub enum Check {
     OffsetReset,
     /// A list of `property=pattern`.
     ClientMatch,
+    /// A filter over records, or nothing.
+    Filter,
     /// Only `false`: the feature does not exist here.
     NeverTrue(&'static str),
 }
@@ -99,6 +101,12 @@ impl Check {
             Self::ThrottledReplicas => are_throttled_replicas(value),
             Self::OffsetReset => is_offset_reset(value),
             Self::ClientMatch => telemetry::conditions(value).is_some(),
+            Self::Filter if value.is_empty() => true,
+            Self::Filter => {
+                return model::filter::Filter::parse(value)
+                    .map(drop)
+                    .map_err(|error| error.to_string());
+            }
             Self::NeverTrue(_) => boolean(value) == Some(false),
         };
         if is_legal {
@@ -127,6 +135,9 @@ impl std::fmt::Display for Check {
             Self::ClientMatch => f.write_str(
                 "must be a list of property=pattern, such as client_software_name=librdkafka",
             ),
+            Self::Filter => {
+                f.write_str("must be a filter such as header.region == \"eu\", or empty")
+            }
             Self::NeverTrue(why) => f.write_str(why),
         }
     }

@@ -32,6 +32,9 @@ pub fn describe_configs(
     let lookup = Lookup { image, config };
     let is_wanted = |name: &str| keys.is_none_or(|keys| keys.iter().any(|key| key == name));
     match resource {
+        ConfigResource::Topic(name) if let Some(view) = image.view_by_name(name) => {
+            Ok(topic_entries(lookup, &view.configs, is_wanted))
+        }
         ConfigResource::Topic(name) => {
             let key = || TopicKey::Name(name.clone());
             let topic = image
@@ -70,15 +73,17 @@ pub fn describe_configs(
     }
 }
 
-/// The configs of a topic with these overrides.
+/// The configs of a topic or a view with these overrides. The two have no key in common.
 #[must_use]
 pub fn topic_entries(
     lookup: Lookup<'_>,
     overrides: &ConfigMap,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Vec<ConfigEntry> {
+    let is_view = overrides.contains_key(api::view::OF);
     topic_keys()
         .iter()
+        .filter(|def| def.name.starts_with(api::view::PREFIX) == is_view)
         .filter(|def| def.effect != Effect::Dead || overrides.contains_key(def.name))
         .filter(|def| is_wanted(def.name))
         .map(|def| topic_entry(lookup, def, overrides))

@@ -126,6 +126,14 @@ pub const KEYS: &[KeyDef] = &[
     KeyDef::topic("rapidmq.ttl.ms", Long, "-1", "Age at which queues pass a record by, milliseconds; -1 for never. Other consumers see it until retention removes it.")
         .checked(Check::long_from(-1))
         .defaults_from(&[Synonym::same("rapidmq.ttl.ms")]),
+    KeyDef::topic("rapidmq.view.behind.max.ms", Long, "-1", "Of a view: the age beyond which readers jump over records, milliseconds; -1 for never.")
+        .checked(Check::long_from(-1)),
+    KeyDef::topic("rapidmq.view.behind.max.records", Long, "-1", "Of a view: how many offsets a reader may be behind the end before it jumps; -1 for any number.")
+        .checked(Check::long_from(-1)),
+    KeyDef::topic("rapidmq.view.filter", String, "", "Of a view: the condition that a record must meet, in a part of CEL. Empty for every record.")
+        .checked(Check::Filter),
+    KeyDef::topic("rapidmq.view.newest", Boolean, "false", "Of a view: whether it shows only the newest committed record of each key. The source needs rapidmq.keys.index=true."),
+    KeyDef::topic("rapidmq.view.of", String, "", "Makes the new topic a view of this topic: it has no log, and shows records of the source at their offsets. It cannot be changed. A view has only the configs that begin with rapidmq.view, and no other topic has those."),
     KeyDef::topic("remote.copy.lag.bytes", Long, "-1", "Newer bytes behind a segment before it is copied to tiered storage. Without effect without tiered storage.")
         .checked(Check::long_from(-1)).stored()
         .defaults_from(&[Synonym::same("log.remote.copy.lag.bytes")]),

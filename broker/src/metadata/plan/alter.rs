@@ -20,7 +20,7 @@ use super::super::configs::{
 };
 use super::super::image::{ConfigMap, NOTHING};
 use super::super::strength::MIN_ISR_KEY;
-use super::super::{Image, headers, view};
+use super::super::{Image, ViewState, headers, view, views};
 use crate::config::BrokerConfig;
 
 /// Checks every change of a request; each gives the change to propose or why not.
@@ -117,6 +117,9 @@ fn plan_topic(
         let what = "topics have no common configs: name one, or set the broker's";
         return Err(MetadataError::InvalidRequest(what.to_owned()));
     }
+    if let Some(view) = lookup.image.view_by_name(name) {
+        return plan_view(lookup, view, wanted);
+    }
     let key = || TopicKey::Name(name.to_owned());
     let topic = lookup
         .image
@@ -148,7 +151,30 @@ fn plan_topic(
             def.check_value(value)?;
         }
     }
+    views::check_no_view_configs(&after)?;
+    views::check_views_of(lookup.image, topic, &after)?;
     check_together(lookup, &after)?;
+    Ok(planned)
+}
+
+fn plan_view(
+    lookup: Lookup<'_>,
+    view: &ViewState,
+    wanted: &ConfigChange,
+) -> Result<ConfigChange, MetadataError> {
+    for (key, op, value) in &wanted.changes {
+        if *op != ConfigOp::Delete {
+            let def = topic_key(key).ok_or_else(|| unknown_topic_config(key))?;
+            check_op(def, *op, value.as_deref())?;
+        }
+    }
+    let mut planned = wanted.clone();
+    if !lookup.config.access.is_enforced {
+        views::name_source(view, &mut planned);
+    }
+    let after = views::changed(view, &planned)?;
+    let source = lookup.image.topic(view.source);
+    views::check_view_configs(source.ok_or(MetadataError::UnknownTopic)?, &after)?;
     Ok(planned)
 }
 

@@ -320,7 +320,7 @@ fn describing_a_topic_gives_every_live_key_with_its_source() {
     let all = describe_configs(&world.image, &world.config, &topic(), None).unwrap();
     let live = topic_keys()
         .iter()
-        .filter(|def| def.effect != Effect::Dead)
+        .filter(|def| def.effect != Effect::Dead && !def.name.starts_with(api::view::PREFIX))
         .count();
     assert_eq!(all.len(), live);
     let entry = entry(&world, &topic(), "retention.ms");

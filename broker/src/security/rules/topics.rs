@@ -5,7 +5,10 @@
 //! Invariants: a full listing omits resources that the caller may not describe.
 //! Source: docs/rights.md#what-each-api-needs; KIP-277, KIP-525.
 
-use api::access::Operation::{Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs};
+use api::access::Denied;
+use api::access::Operation::{
+    Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read,
+};
 use api::access::Resource::{self, Cluster, Group, Topic};
 use api::error::MetadataError;
 use api::metadata::{ConfigChange, ConfigOp, ConfigResource, NewTopic, TopicFilter, TopicKey};
@@ -17,8 +20,9 @@ use super::super::judge::Sifted;
 use super::{Judge, Review, Ruling, needs};
 use crate::audit::Required;
 use crate::metadata::acls::Decision;
+use crate::metadata::configs::check::trimmed;
 use crate::metadata::configs::topic_key;
-use crate::metadata::settings;
+use crate::metadata::{settings, views};
 
 pub(super) fn topic(judge: &mut Judge<'_>, command: &mut TopicCommand) -> Ruling {
     let (review, is_check) = match command {
@@ -72,11 +76,15 @@ pub(super) fn config(judge: &mut Judge<'_>, command: &mut ConfigCommand) -> Ruli
             changes,
             validate_only,
         } => {
+            for change in changes.iter_mut() {
+                if let ConfigResource::Topic(name) = &change.resource
+                    && let Some(view) = judge.image.view_by_name(name)
+                {
+                    views::name_source(view, change);
+                }
+            }
             let refused = Sifted::of(changes, |change| {
-                let denied = judge
-                    .require_change(AlterConfigs, guarded(&change.resource), altered(change))
-                    .err()?;
-                Some(Err(denied.into()))
+                Some(Err(alter(judge, change).err()?.into()))
             });
             debug_assert_eq!(
                 judge.changes.len(),
@@ -95,6 +103,25 @@ pub(super) fn config(judge: &mut Judge<'_>, command: &mut ConfigCommand) -> Ruli
     }
 }
 
+fn alter(judge: &mut Judge<'_>, change: &ConfigChange) -> Result<(), Denied> {
+    let resource = guarded(&change.resource);
+    judge.require(AlterConfigs, resource)?;
+    let configs = change.changes.iter().map(|(key, _, value)| (key, value));
+    require_sources(judge, configs)?;
+    judge.require_change(AlterConfigs, resource, altered(change))
+}
+
+/// Who makes or changes a view decides which records of its source others get, and must be allowed to read them all.
+fn require_sources<'c>(
+    judge: &mut Judge<'_>,
+    configs: impl Iterator<Item = (&'c String, &'c Option<String>)>,
+) -> Result<(), Denied> {
+    let sources = configs.filter(|(key, _)| *key == api::view::OF);
+    sources
+        .filter_map(|(_, source)| source.as_deref())
+        .try_for_each(|source| judge.require(Read, Topic(trimmed(source))))
+}
+
 fn hide_topics(judge: &mut Judge<'_>, reply: &mut Reply) {
     if let Reply::Topic(TopicReply::Described(view)) = reply {
         view.topics
@@ -111,7 +138,7 @@ fn describe(judge: &mut Judge<'_>, keys: &mut Vec<TopicKey>, auto_create: &mut b
     let mut check = |key: &TopicKey| -> Result<(), MetadataError> {
         let name = judge.name_of(key).ok_or(MetadataError::UnknownTopicId)?;
         judge.require(Describe, Topic(name))?;
-        if *auto_create && judge.image.topic_by_name(name).is_none() {
+        if *auto_create && !judge.image.has_name(name) {
             judge.require_either(Create, name)?;
             wanted.push(name.to_owned());
         }
@@ -139,7 +166,9 @@ fn describe(judge: &mut Judge<'_>, keys: &mut Vec<TopicKey>, auto_create: &mut b
 
 fn create(judge: &mut Judge<'_>, topics: &mut Vec<NewTopic>) -> Review {
     let refused = Sifted::of(topics, |topic| {
-        match judge.require_either(Create, &topic.name) {
+        let configs = topic.configs.iter().map(|(key, value)| (key, value));
+        let decision = judge.require_either(Create, &topic.name);
+        match decision.and_then(|decision| require_sources(judge, configs).map(|()| decision)) {
             Err(denied) => Some((topic.name.clone(), Err(denied.into()))),
             Ok(decision) => {
                 let partitions = topic.partitions.map(|count| format!("partitions={count}"));
@@ -178,7 +207,7 @@ fn create(judge: &mut Judge<'_>, topics: &mut Vec<NewTopic>) -> Review {
 fn delete(judge: &mut Judge<'_>, keys: &mut Vec<TopicKey>) -> Review {
     let mut check = |key: &TopicKey| -> Result<(), MetadataError> {
         let name = judge.name_of(key).ok_or(MetadataError::UnknownTopicId)?;
-        if judge.image.resolve(key).is_none()
+        if judge.image.identify(key).is_none()
             && judge.sees(name)
             && !judge.permits(Delete, Topic(name))
         {

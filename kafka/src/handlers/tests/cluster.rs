@@ -66,6 +66,7 @@ pub(super) fn topic(name: &str) -> TopicView {
         id: TopicId::from_bytes(ID),
         is_internal: name.starts_with("__"),
         partitions: vec![partition(0, Some(1)), partition(1, None)],
+        source: None,
     }
 }
 

@@ -561,6 +561,7 @@ fn names() -> Reply {
         id: TopicId::from_bytes(ID),
         is_internal: false,
         partitions: Vec::new(),
+        source: None,
     };
     Reply::Topic(TopicReply::Described(MetadataView {
         cluster_id: String::new(),

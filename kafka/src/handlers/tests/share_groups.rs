@@ -51,6 +51,7 @@ fn topics(keys: Vec<TopicKey>) -> Reply {
             id: ORDERS,
             is_internal: false,
             partitions: (0..count).map(partition).collect(),
+            source: None,
         })
     };
     let view = MetadataView {

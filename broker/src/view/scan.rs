@@ -1,0 +1,489 @@
+//! One fetch from a view, in turns.
+//!
+//! Owns: the position of the scan, the fate of each record, and the moment at which the fetch is answered.
+//! Never: shows a record that it could not judge; reads beyond the reader's isolation.
+//! Invariants: every shown record between the fetch's offset and the position is in the answer. A turn ends after its budget
+//! and one batch. A scan that holds records never waits.
+//! Source: docs/design/views.md#scans.
+
+use api::error::ReadError;
+use api::partition::{Fetch, Fetched, Isolation};
+use bytes::Bytes;
+use model::batch::parked::{carrier, is_hidden};
+use model::batch::{BatchError, BatchInfo, Record, Records, Stage};
+use model::filter::{Candidate, Verdict};
+use model::instructions::expiry_of;
+use model::limits::FETCH_BYTES_MAX;
+use model::limits::view::{ANSWER_WORK_BYTES, ROUND_WORK_BYTES};
+use model::offset::Offset;
+use model::time::Now;
+use storage::{LogId, ReadBudget, ReadOutcome, Store, TimeLookup};
+
+use super::Rule;
+use super::answer::Answer;
+use crate::partition::Visible;
+use crate::partition::fetch::{check, empty};
+
+/// What judging a record costs besides its bytes.
+const RECORD_COST_BYTES: usize = 64;
+/// What a read costs besides its bytes.
+const READ_COST_BYTES: usize = 1_024;
+/// Compressing a byte costs as much as scanning so many.
+const PACKING_COST: usize = 8;
+
+/// What a view shows, with the expiry of its source.
+#[derive(Clone, Debug)]
+pub(crate) struct Lens {
+    pub(crate) rule: Rule,
+    /// `rapidmq.ttl.ms` of the source.
+    pub(crate) ttl_ms: Option<i64>,
+    /// Whether the source acts on `rmq-ttl` and `rmq-expire-at`.
+    pub(crate) obeys_headers: bool,
+}
+
+/// The key index of a partition, as a scan uses it.
+#[derive(Clone, Copy)]
+pub(crate) struct Keys<'a> {
+    /// The index knows every record below this offset.
+    pub(crate) upto: Offset,
+    /// Whether a key has a committed record above an offset.
+    pub(crate) is_superseded: &'a dyn Fn(&[u8], Offset) -> bool,
+}
+
+/// What a scan may use in one turn.
+pub(crate) struct Turn<'a> {
+    pub(crate) store: &'a mut Store,
+    pub(crate) log: LogId,
+    pub(crate) bounds: Visible,
+    pub(crate) now: Now,
+    /// Present for a view of the newest records.
+    pub(crate) keys: Option<Keys<'a>>,
+    /// The work that is left, in bytes.
+    pub(crate) budget: usize,
+    pub(crate) tally: Tally,
+}
+
+/// Records that a turn has met.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Tally {
+    pub(crate) scanned: u64,
+    pub(crate) matched: u64,
+    /// Left out because they are too large for the filter, or cannot be read.
+    pub(crate) unjudged: u64,
+    /// Offsets that were passed by without a look, because they are too old or too far behind.
+    pub(crate) skipped: u64,
+}
+
+/// How a turn ends.
+#[derive(Debug)]
+pub(crate) enum Step {
+    /// Answer the fetch.
+    Done(Result<Fetched, ReadError>),
+    /// The budget is used up.
+    Again,
+    /// Nothing can be done until the log has an event.
+    Wait(Need),
+}
+
+/// What a scan waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Need {
+    Data,
+    Device,
+    Index,
+}
+
+/// The search for the first record that is young enough. A scan makes one at most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Jump {
+    Unused,
+    /// The store remembers its progress under this time and this end.
+    Seeking(i64, Offset),
+    Done,
+}
+
+/// An unanswered fetch from a view.
+#[derive(Debug)]
+pub(crate) struct Scan {
+    pub(crate) fetch: Fetch,
+    lens: Lens,
+    /// The first offset that has not been judged.
+    at: Offset,
+    /// Nothing is shown from the fetch's offset up to this one.
+    blank_upto: Offset,
+    answer: Answer,
+    /// The work so far, in bytes.
+    work: usize,
+    jump: Jump,
+    is_checked: bool,
+}
+
+impl Scan {
+    /// A scan that knows of no shown record below `blank_upto`.
+    pub(crate) fn new(fetch: Fetch, lens: Lens, blank_upto: Offset) -> Self {
+        assert!(blank_upto >= fetch.offset, "a scan never goes back");
+        Self {
+            fetch,
+            lens,
+            at: blank_upto,
+            blank_upto,
+            answer: Answer::default(),
+            work: 0,
+            jump: Jump::Unused,
+            is_checked: false,
+        }
+    }
+
+    pub(crate) const fn is_newest(&self) -> bool {
+        self.lens.rule.is_newest
+    }
+
+    pub(crate) const fn blank_upto(&self) -> Offset {
+        self.blank_upto
+    }
+
+    pub(crate) fn has_records(&self) -> bool {
+        !self.answer.is_empty()
+    }
+
+    /// Goes on for one turn.
+    pub(crate) fn run(&mut self, turn: &mut Turn<'_>) -> Step {
+        debug_assert_eq!(
+            turn.keys.is_some(),
+            self.is_newest(),
+            "only the index knows the newest records"
+        );
+        let step = self.enter(turn).unwrap_or_else(|| self.advance(turn));
+        debug_assert!(
+            !matches!(step, Step::Wait(_)) || !self.has_records(),
+            "a waiting scan holds no memory"
+        );
+        step
+    }
+
+    /// The answer as it is now: the records, or a carrier over what was passed, or nothing.
+    pub(crate) fn finish(&mut self, store: &Store, log: LogId, bounds: &Visible) -> Fetched {
+        let mut fetched = empty(bounds);
+        (fetched.records, fetched.bytes) = self.answer.finish();
+        if fetched.bytes == 0 && self.is_checked && self.has_moved() {
+            debug_assert!(
+                self.at <= bounds.high_watermark,
+                "a carrier passes only committed offsets"
+            );
+            let epoch = store.epoch_at(log, Offset::new(self.at.get() - 1));
+            // Below the log start the epochs are forgotten, and the first known one is never too low.
+            let epoch = epoch.or_else(|| store.epoch_at(log, bounds.log_start));
+            let batch = carrier(
+                self.fetch.offset,
+                self.at,
+                epoch.unwrap_or(bounds.leader_epoch),
+            );
+            if self.has_room(batch.len()) {
+                fetched.bytes = batch.len();
+                fetched.records.push(batch.freeze());
+            }
+        }
+        fetched
+    }
+
+    /// Checks the reader's position, and moves a reader that is too far behind. Returns the answer if there is one already.
+    fn enter(&mut self, turn: &mut Turn<'_>) -> Option<Step> {
+        let (rule, bounds) = (&self.lens.rule, turn.bounds);
+        if self.has_records() {
+            return (self.at < bounds.log_start).then(|| self.done(turn));
+        }
+        if rule.behind_ms_max.is_some() || rule.behind_records_max.is_some() {
+            let end = self.end(turn).get();
+            let floor = rule
+                .behind_records_max
+                .map_or(0, |most| end.saturating_sub(most));
+            self.skip_to(turn, Offset::new(floor).max(bounds.log_start));
+        }
+        let checked = match check((turn.log, &bounds), turn.store, &self.fetch) {
+            // Retention has taken nothing that this reader would have got.
+            Err(ReadError::OutOfRange { .. })
+                if self.fetch.offset < bounds.log_start && self.at >= bounds.log_start =>
+            {
+                Ok(None)
+            }
+            checked => checked,
+        };
+        self.is_checked = matches!(checked, Ok(None));
+        let refused = checked.map(|diverging| Fetched {
+            diverging,
+            ..empty(&bounds)
+        });
+        (!self.is_checked).then_some(Step::Done(refused))
+    }
+
+    fn advance(&mut self, turn: &mut Turn<'_>) -> Step {
+        let until = self.fetch.wait_until;
+        let may_wait = until.is_some_and(|until| until > turn.now.instant);
+        let is_late = until.is_some() && !may_wait;
+        let step = self.scan(turn);
+        let is_over = match step {
+            Step::Done(_) => return step,
+            Step::Wait(Need::Data) => self.has_records() || !may_wait,
+            Step::Wait(Need::Index) => self.has_records() || !may_wait && self.has_moved(),
+            Step::Wait(Need::Device) => self.has_records() || is_late && self.has_moved(),
+            Step::Again => {
+                self.work >= ANSWER_WORK_BYTES && (self.has_records() || !may_wait)
+                    || is_late && self.has_moved()
+            }
+        };
+        if is_over { self.done(turn) } else { step }
+    }
+
+    /// Judges batches until the answer is full, the budget is used up, or the log has no more.
+    fn scan(&mut self, turn: &mut Turn<'_>) -> Step {
+        let (end, mut scratch) = (self.end(turn), Vec::new());
+        while self.at < end {
+            if !self.has_room(1) {
+                return self.done(turn);
+            }
+            if turn.budget == 0 {
+                return Step::Again;
+            }
+            if let Some(step) = self.seek(turn) {
+                return step;
+            }
+            let budget = ReadBudget {
+                bytes_max: turn.budget,
+                at_least_one: true,
+            };
+            self.spend(turn, READ_COST_BYTES);
+            let before = self.at;
+            let pieces = match turn.store.read(turn.now, turn.log, self.at, end, budget) {
+                ReadOutcome::Ready { records, .. } => records,
+                ReadOutcome::Pending => return Step::Wait(Need::Device),
+                // The reader meets the error with its next fetch.
+                ReadOutcome::Damaged(_) if self.has_moved() => return self.done(turn),
+                ReadOutcome::Damaged(offset) => {
+                    return Step::Done(Err(ReadError::Damaged { offset }));
+                }
+            };
+            for piece in pieces {
+                if let Some(step) = self.take_piece(turn, &piece, &mut scratch) {
+                    return step;
+                }
+            }
+            if self.at == before {
+                // The end lies inside a batch.
+                break;
+            }
+        }
+        match turn.keys {
+            Some(keys) if keys.upto < turn.bounds.last_stable => Step::Wait(Need::Index),
+            Some(_) | None => Step::Wait(Need::Data),
+        }
+    }
+
+    /// Passes old records by with the help of the index of times. Returns a step if that takes the turn.
+    fn seek(&mut self, turn: &mut Turn<'_>) -> Option<Step> {
+        let Jump::Seeking(time, end) = self.jump else {
+            return None;
+        };
+        self.spend(turn, ROUND_WORK_BYTES);
+        match turn.store.find_timestamp(turn.now, turn.log, time, end) {
+            TimeLookup::Pending => return Some(Step::Wait(Need::Device)),
+            TimeLookup::Yielded => return Some(Step::Again),
+            TimeLookup::Found(offset, _) => self.skip_to(turn, offset),
+            TimeLookup::NotFound => self.skip_to(turn, end),
+            TimeLookup::Damaged(_) => {}
+        }
+        self.jump = Jump::Done;
+        Some(Step::Again)
+    }
+
+    fn take_piece(
+        &mut self,
+        turn: &mut Turn<'_>,
+        piece: &Bytes,
+        scratch: &mut Vec<u8>,
+    ) -> Option<Step> {
+        let mut rest: &[u8] = piece;
+        while let Ok(info) = BatchInfo::parse_header(rest)
+            && let Some((batch, behind)) = rest.split_at_checked(info.len())
+        {
+            debug_assert!(info.end_offset() > self.at, "a read begins at the position");
+            rest = behind;
+            let oldest = self.oldest_ms(turn);
+            // The largest timestamp of a parked batch is not that of a record.
+            let is_old = info.stage != Stage::Parked && (0..oldest).contains(&info.max_timestamp);
+            if is_old {
+                self.skip_to(turn, info.end_offset());
+                if self.jump == Jump::Unused && !self.has_records() && self.at < self.end(turn) {
+                    self.jump = Jump::Seeking(oldest, self.end(turn));
+                    return Some(Step::Again);
+                }
+            } else if !self.is_void(turn, &info)
+                && !self.take_batch(turn, (piece, batch), &info, scratch)
+            {
+                return Some(self.done(turn));
+            }
+            self.answer.reach(&info);
+            self.move_to(info.end_offset());
+            let packed = self.answer.take_packed();
+            self.spend(turn, info.len() + packed * PACKING_COST);
+            if turn.budget == 0 && self.at < self.end(turn) {
+                return Some(Step::Again);
+            }
+        }
+        debug_assert!(rest.is_empty(), "the store reads whole batches");
+        None
+    }
+
+    /// Adds the shown records of a batch to the answer; `false` if they have no room.
+    fn take_batch(
+        &mut self,
+        turn: &mut Turn<'_>,
+        (piece, batch): (&Bytes, &[u8]),
+        info: &BatchInfo,
+        scratch: &mut Vec<u8>,
+    ) -> bool {
+        scratch.clear();
+        let mut tally = turn.tally;
+        let shown = self.judge_all((turn, &mut tally), (batch, info), scratch);
+        let is_readable = shown.is_ok();
+        let shown = shown.unwrap_or_default();
+        let is_whole = shown.len() as u64 == u64::from(info.last_offset_delta) + 1
+            && info.stage != Stage::Parked
+            && !info.is_transactional;
+        let bytes = if is_whole {
+            batch.len()
+        } else {
+            Answer::room_for(&shown)
+        };
+        let fits = shown.is_empty() || self.has_room(bytes);
+        if fits {
+            tally.scanned += u64::from(info.records);
+            tally.matched += shown.len() as u64;
+            tally.unjudged += if is_readable {
+                0
+            } else {
+                u64::from(info.records)
+            };
+            if is_whole {
+                self.answer.push_whole(piece.slice_ref(batch));
+            } else {
+                let lost = shown
+                    .iter()
+                    .filter(|record| self.answer.push(record, info).is_err());
+                tally.unjudged += lost.count() as u64;
+            }
+            turn.tally = tally;
+        }
+        // A failure may have emptied the buffer.
+        let unpacked = if is_readable {
+            scratch.len()
+        } else {
+            scratch.capacity()
+        };
+        self.spend(turn, unpacked + info.records as usize * RECORD_COST_BYTES);
+        fits
+    }
+
+    fn judge_all<'a>(
+        &self,
+        (turn, tally): (&Turn<'_>, &mut Tally),
+        (batch, info): (&'a [u8], &BatchInfo),
+        scratch: &'a mut Vec<u8>,
+    ) -> Result<Vec<Record<'a>>, BatchError> {
+        debug_assert!(!info.is_control, "a marker is no record");
+        let (lens, wall_ms) = (&self.lens, turn.store.trusted_wall_ms(turn.now));
+        let oldest = self.oldest_ms(turn);
+        let mut shown = Vec::new();
+        for record in Records::open(batch, info, scratch)? {
+            let record = record?;
+            let candidate = Candidate::new(&record, info, self.fetch.partition);
+            let is_over = || expiry_of(&record, info).is_some_and(|at| at <= wall_ms);
+            let is_superseded =
+                |(keys, key): (Keys<'_>, _)| (keys.is_superseded)(key, candidate.offset);
+            let is_out = candidate.offset < self.at
+                || (0..oldest).contains(&candidate.timestamp_ms)
+                || is_hidden(&record, info)
+                || lens.obeys_headers && is_over()
+                || turn.keys.zip(record.key).is_some_and(is_superseded);
+            let verdict = match &lens.rule.filter {
+                _ if is_out => Verdict::NoMatch,
+                Some(filter) => filter.judge(&candidate),
+                None => Verdict::Match,
+            };
+            match verdict {
+                Verdict::Match => shown.push(record),
+                Verdict::NoMatch => {}
+                Verdict::TooLarge => tally.unjudged += 1,
+            }
+        }
+        Ok(shown)
+    }
+
+    /// Whether a batch holds nothing for this reader, whatever its records say.
+    fn is_void(&self, turn: &Turn<'_>, info: &BatchInfo) -> bool {
+        let is_committed = self.fetch.isolation == Isolation::ReadCommitted || self.is_newest();
+        let writer = info
+            .producer
+            .filter(|_| info.is_transactional && is_committed);
+        let (store, base) = (&*turn.store, info.base_offset);
+        info.is_control
+            || info.stage == Stage::Note
+            || writer.is_some_and(|writer| {
+                store.has_aborted_since(turn.log, base)
+                    && (store.aborted_in(turn.log, base, base.next()).iter())
+                        .any(|aborted| aborted.producer == writer.id)
+            })
+    }
+
+    /// The first offset that this reader may not see yet.
+    fn end(&self, turn: &Turn<'_>) -> Offset {
+        match turn.keys {
+            Some(keys) => keys.upto.min(turn.bounds.last_stable),
+            None => turn.bounds.upto(self.fetch.isolation),
+        }
+    }
+
+    /// Records with a timestamp below this one have expired, or are too far behind.
+    fn oldest_ms(&self, turn: &Turn<'_>) -> i64 {
+        let after_ttl = self.lens.ttl_ms.map(|ttl| ttl - 1);
+        let age_max = after_ttl
+            .into_iter()
+            .chain(self.lens.rule.behind_ms_max)
+            .min();
+        age_max.map_or(0, |age| {
+            turn.store.trusted_wall_ms(turn.now).saturating_sub(age)
+        })
+    }
+
+    fn has_moved(&self) -> bool {
+        self.at > self.fetch.offset
+    }
+
+    fn has_room(&self, bytes: usize) -> bool {
+        self.fetch.at_least_one && !self.has_records()
+            || self.answer.bytes() + bytes <= self.fetch.bytes_max.min(FETCH_BYTES_MAX) as usize
+    }
+
+    fn skip_to(&mut self, turn: &mut Turn<'_>, offset: Offset) {
+        turn.tally.skipped += offset.get().saturating_sub(self.at.get());
+        self.move_to(offset);
+    }
+
+    fn move_to(&mut self, offset: Offset) {
+        self.at = self.at.max(offset);
+        if !self.has_records() {
+            self.blank_upto = self.at;
+        }
+    }
+
+    fn spend(&mut self, turn: &mut Turn<'_>, bytes: usize) {
+        turn.budget = turn.budget.saturating_sub(bytes);
+        self.work = self.work.saturating_add(bytes);
+    }
+
+    fn done(&mut self, turn: &mut Turn<'_>) -> Step {
+        let fetched = self.finish(turn.store, turn.log, &turn.bounds);
+        let packed = self.answer.take_packed();
+        self.spend(turn, packed * PACKING_COST);
+        Step::Done(Ok(fetched))
+    }
+}
