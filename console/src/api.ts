@@ -70,6 +70,7 @@ export interface List<T> { items: T[]; total: number }
 export interface Topic {
   name: string; internal: boolean; partitions: number; unknown_partitions: number; records: number; size_bytes: number; newest: string | null; groups: number | null
   records_in_per_second: number | null; bytes_in_per_second: number | null; bytes_out_per_second: number | null; may?: Right[]
+  view: { of: string | null; filter: string | null; newest: boolean | null } | null
 }
 export interface Partition {
   partition: number; leader: number | null; replicas: number[]; in_sync: number[]; core: number | null; start: number | null; end: number | null; size_bytes: number | null; newest: string | null

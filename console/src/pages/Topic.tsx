@@ -17,6 +17,7 @@ import { Table } from '../parts/Table'
 import { GroupsTable } from './Groups'
 import { Delayed } from './topic/Delayed'
 import { Messages } from './topic/Messages'
+import { Shows } from './topic/Shows'
 import { quoted } from './topic/values'
 import { Write } from './topic/Write'
 
@@ -38,7 +39,7 @@ export function Topic() {
   const row = topic.data
   const locked = (right: Right) => row?.name === name && !may(right) && <section className="panel"><Locked needs={`${right} topic`} /></section>
   const facts = row && [
-    t('{{count}} partitions', { count: row.partitions }), t('{{count, number}} records', { count: row.records }), bytes(row.size_bytes),
+    t('{{count}} partitions', { count: row.partitions }), !row.view && t('{{count, number}} records', { count: row.records }), !row.view && bytes(row.size_bytes),
     row.unknown_partitions > 0 && t('{{count}} partitions not known', { count: row.unknown_partitions }),
     row.records_in_per_second !== null && `${short(row.records_in_per_second)}/s`,
     retention > 0 ? t('keeps {{time}}', { time: duration(retention / 1000) }) : retention < 0 && t('keeps everything'),
@@ -49,16 +50,17 @@ export function Topic() {
       <div className="head" style={{ marginBlockEnd: 4 }}>
         <h1 translate="no">{name}</h1><span className="muted grow">{facts}</span>
         {may('DELETE') && <button type="button" className="btn danger" onClick={() => remove(true)}>{t('Delete…')}</button>}
-        {may('WRITE') && <button type="button" className="btn" onClick={() => write(null)}>{t('Write a record…')}</button>}
+        {may('WRITE') && !row?.view && <button type="button" className="btn" onClick={() => write(null)}>{t('Write a record…')}</button>}
       </div>
+      {row?.view && <Shows view={row.view} />}
       <nav className="tabs" aria-label={t('Parts of the topic')}>
-        {Object.entries(tabs).map(([key, title]) => (
+        {Object.entries(tabs).filter(([key]) => !row?.view || key !== 'delayed').map(([key, title]) => (
           <Link key={key} to="/topics/$topic" params={{ topic: name }} search={(key === 'messages' ? {} : { tab: key }) as never} activeOptions={{ exact: true, includeSearch: true }} aria-current={key === tab ? 'page' : undefined}>{t(title)}</Link>
         ))}
       </nav>
       {row && tab === 'messages' && (locked('READ') || <Messages key={name} topic={row} turn={turn} onWrite={write} />)}
       {row && tab === 'delayed' && (locked('READ') || <Delayed key={name} name={name} may={may} />)}
-      {tab === 'partitions' && <Partitions may={may} path={path} name={name} />}
+      {tab === 'partitions' && <Partitions may={(right) => !row?.view && may(right)} path={path} name={name} />}
       {tab === 'consumers' && <GroupsTable topic={name} />}
       {tab === 'configuration' && (locked('DESCRIBE_CONFIGS') ||
         <Settings configs={configs.data?.items} error={configs.error} retry={configs.refetch} change={{

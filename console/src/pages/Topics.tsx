@@ -11,6 +11,7 @@ import { Total } from '../parts/brokers'
 import { Dialog, Field } from '../parts/Dialog'
 import { Amount, Answered, Command } from '../parts/said'
 import { Filter, Pages, Table, type Column } from '../parts/Table'
+import { ViewTag } from './topic/Shows'
 
 export function Topics() {
   const { t } = useTranslation()
@@ -20,15 +21,17 @@ export function Topics() {
   const page = Number(view.page ?? 1)
   const topics = useAsk<Page<Topic>>(`v1/topics${query({ q: view.q, sort, page, limit: 100, internal: view.internal })}`)
   const rate = (value: number) => t('{{size}}/s', { size: bytes(value) })
+  // A view stores nothing, and its traffic counts for its source.
+  const stored = (column: Column<Topic>): Column<Topic> => ({ ...column, show: (topic) => (topic.view ? null : column.show(topic)) })
   const columns: Column<Topic>[] = [
-    { title: t('Name'), sort: 'name', show: (topic) => <Link to="/topics/$topic" params={{ topic: topic.name }} translate="no">{topic.name}</Link> },
+    { title: t('Name'), sort: 'name', show: (topic) => <><Link to="/topics/$topic" params={{ topic: topic.name }} translate="no">{topic.name}</Link>{topic.view && <> <ViewTag view={topic.view} /></>}</> },
     { title: t('Partitions'), number: true, sort: 'partitions', show: (topic) => count(topic.partitions) },
-    { title: t('Records'), number: true, sort: 'records', show: (topic) => <Total of={topic}>{count(topic.records)}</Total> },
-    { title: t('Records/s'), number: true, show: (topic) => <Amount of={topic.records_in_per_second} why={t('measured after a few seconds')} /> },
-    { title: t('In'), number: true, sort: 'bytes_in_per_second', show: (topic) => <Amount of={topic.bytes_in_per_second} show={rate} why={t('measured after a few seconds')} /> },
-    { title: t('Out'), number: true, show: (topic) => <Amount of={topic.bytes_out_per_second} show={rate} why={t('measured after a few seconds')} /> },
-    { title: t('Size'), number: true, sort: 'size_bytes', show: (topic) => <Total of={topic}>{bytes(topic.size_bytes)}</Total> },
-    { title: t('Newest'), number: true, sort: 'newest', show: (topic) => (topic.newest === null && topic.unknown_partitions > 0 ? <Amount of={null} /> : ago(topic.newest)) },
+    stored({ title: t('Records'), number: true, sort: 'records', show: (topic) => <Total of={topic}>{count(topic.records)}</Total> }),
+    stored({ title: t('Records/s'), number: true, show: (topic) => <Amount of={topic.records_in_per_second} why={t('measured after a few seconds')} /> }),
+    stored({ title: t('In'), number: true, sort: 'bytes_in_per_second', show: (topic) => <Amount of={topic.bytes_in_per_second} show={rate} why={t('measured after a few seconds')} /> }),
+    stored({ title: t('Out'), number: true, show: (topic) => <Amount of={topic.bytes_out_per_second} show={rate} why={t('measured after a few seconds')} /> }),
+    stored({ title: t('Size'), number: true, sort: 'size_bytes', show: (topic) => <Total of={topic}>{bytes(topic.size_bytes)}</Total> }),
+    stored({ title: t('Newest'), number: true, sort: 'newest', show: (topic) => (topic.newest === null && topic.unknown_partitions > 0 ? <Amount of={null} /> : ago(topic.newest)) }),
     { title: t('Groups'), number: true, sort: 'groups', show: (topic) => <Amount of={topic.groups} why={t('groups are being read')} /> },
   ]
   const said = topics.data ? t('{{shown, number}} of {{count, number}} topics', { shown: topics.data.total, count: topics.data.of }) : ''

@@ -14,7 +14,7 @@ import { hex, quoted, raw, text } from './values'
 /** Letters of a tree: a browser takes long over more. */
 const treeMax = 200_000
 
-interface Props { record: Entry; topic: string; onClose: () => void; onStep: (by: number) => void; onWrite: () => void }
+interface Props { record: Entry; topic: string; onClose: () => void; onStep: (by: number) => void; onWrite?: () => void }
 
 export function Details({ record, topic, onClose, onStep, onWrite }: Props) {
   const { t } = useTranslation()
@@ -52,7 +52,7 @@ export function Details({ record, topic, onClose, onStep, onWrite }: Props) {
         <small className="muted">{t('Copy as')}</small>
         {Object.entries(ways).map(([name, command]) => <button key={name} type="button" className="link" translate="no" onClick={() => void navigator.clipboard?.writeText(command)} title={command}>{name}</button>)}
         <span className="grow" />
-        <button type="button" className="btn" onClick={onWrite}>{t('Write again…')}</button>
+        {onWrite && <button type="button" className="btn" onClick={onWrite}>{t('Write again…')}</button>}
       </footer>
     </aside>
   )

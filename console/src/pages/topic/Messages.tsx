@@ -111,7 +111,7 @@ export function Messages({ topic, turn, onWrite }: { topic: Topic; turn: number;
             ]} />
           {read.more && !read.search && <div className="pad"><button type="button" className="btn" disabled={read.isBusy} onClick={read.more}>{read.isForward ? t('Later ones') : t('Older ones')}</button></div>}
         </section>
-        {picked && <Details record={picked} topic={topic.name} onClose={() => set({ record: undefined })} onStep={step} onWrite={() => onWrite(picked)} />}
+        {picked && <Details record={picked} topic={topic.name} onClose={() => set({ record: undefined })} onStep={step} onWrite={topic.view ? undefined : () => onWrite(picked)} />}
       </div>
     </>
   )
