@@ -16,6 +16,7 @@ pub mod meter;
 pub mod offset;
 pub mod partitioner;
 pub mod prng;
+pub mod replay;
 pub mod table;
 pub mod text;
 pub mod time;

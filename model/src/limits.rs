@@ -213,8 +213,6 @@ pub mod http {
     pub const LINE_BYTES_MAX: usize = 4 * 1024 * 1024;
     /// Alert rules, sinks and silences, each.
     pub const RULES_MAX: usize = 200;
-    /// Letters of a filter for records.
-    pub const FILTER_LETTERS_MAX: usize = 1_024;
     /// Searches at a time.
     pub const SEARCHES_MAX: usize = 4;
     /// Commands about queues that one request has in flight. Several requests together stay below a core's queue of 256.
@@ -320,6 +318,34 @@ pub mod filter {
     pub const VALUE_BYTES_MAX: usize = 64 << 10;
     /// How often a filter may walk that many bytes of escaped strings, arrays and digits, which are slow to read.
     pub const WALKS_MAX: usize = 4;
+}
+
+/// Replays, and counting records backwards (ADR-0059).
+pub mod replay {
+    use std::time::Duration;
+
+    /// Bytes of records that are read ahead in one partition. One record is read whatever its size.
+    pub const AHEAD_BYTES_MAX: usize = 1 << 20;
+    /// The same, however many partitions share a budget.
+    pub const AHEAD_BYTES_MIN: usize = 16 << 10;
+    /// The budget of one replay on the command line.
+    pub const COMMAND_BYTES: usize = 256 << 20;
+    /// The budget of one replay in a gateway.
+    pub const SUBSCRIPTION_BYTES: usize = 4 << 20;
+    /// Bytes that all replays of a gateway hold or have reserved.
+    pub const GATEWAY_BYTES_MAX: usize = 64 << 20;
+    /// Topics of one replay in a gateway, which checks the rights on each twice a second.
+    pub const TOPICS_MAX: usize = 32;
+    /// Orders, such as a pause, that wait for one replay in a gateway.
+    pub const ORDERS_MAX: usize = 64;
+    /// Bytes that are decompressed of one fetch. One batch is opened whatever its size.
+    pub const UNPACKED_BYTES_MAX: usize = 16 << 20;
+    /// The pause before a partition is asked again for records that it should have had.
+    pub const RETRY_PAUSE: Duration = Duration::from_millis(100);
+    /// How often that happens in a row: longer than a failover takes.
+    pub const RETRIES_MAX: u32 = 300;
+    /// How long a gateway counts records backwards in one partition.
+    pub const COUNT_TIME_MAX: Duration = Duration::from_secs(10);
 }
 
 /// Delayed records and schedules (ADR-0053).

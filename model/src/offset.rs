@@ -9,7 +9,7 @@ use std::fmt;
 
 mod position;
 
-pub use position::Position;
+pub use position::{Place, Position};
 
 /// Position of a record in one partition. Dense, starts at zero, never reused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

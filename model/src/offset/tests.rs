@@ -41,3 +41,37 @@ fn both_show_as_numbers() {
     assert_eq!(Offset::new(42).to_string(), "42");
     assert_eq!(LeaderEpoch::new(9).to_string(), "9");
 }
+
+#[test]
+fn a_time_of_day_is_the_last_one_and_an_end_is_the_next_after_its_start() {
+    const HOUR: i64 = 3_600_000;
+    let now = 58 * HOUR;
+    let at = |hours: i64| Some(Place::Each(Position::Time(hours * HOUR)));
+    let parse = |text| Place::parse(text, None, now);
+    assert_eq!(
+        (parse("09:00"), parse("@10:00:00"), parse("11:00")),
+        (at(57), at(58), at(35))
+    );
+    let end = |from, text| parse(from).unwrap().parse_end(text, None, now);
+    assert_eq!(
+        (end("09:00", "16:00"), end("11:00", "16:00")),
+        (at(64), at(40))
+    );
+    assert_eq!(
+        (end("22:00", "02:00"), end("start", "16:00")),
+        (at(50), at(40))
+    );
+    assert_eq!(
+        (parse("24:00"), parse("9:"), parse("+9:30")),
+        (None, None, None)
+    );
+}
+
+#[test]
+fn committed_needs_a_group() {
+    let billing = Some(Place::Group("billing".to_owned()));
+    assert_eq!(Place::parse("group:billing", Some("other"), 0), billing);
+    assert_eq!(Place::parse("committed", Some("billing"), 0), billing);
+    assert_eq!(Place::parse("committed", None, 0), None);
+    assert_eq!(Place::parse("group:", None, 0), None);
+}
