@@ -37,6 +37,7 @@ mod queue;
 pub(crate) mod quota;
 pub(crate) mod records;
 mod remedy;
+mod replay;
 mod restore;
 pub(crate) mod role;
 pub(crate) mod schema;
@@ -95,6 +96,8 @@ enum Verb {
     Produce(produce::Produce),
     /// Read records.
     Consume(consume::Consume),
+    /// Read topics again in their recorded order and pace, or copy them so.
+    Replay(replay::Replay),
     /// Read, write and query with kcat's flags.
     Cat(cat::Cat),
     /// List and describe consumer groups.
@@ -218,6 +221,7 @@ fn carry_out(cli: &Cli) -> Result<(), Failure> {
         Verb::Topic(verb) => topic::run(verb),
         Verb::Produce(args) => produce::run(args),
         Verb::Consume(args) => consume::run(args),
+        Verb::Replay(args) => replay::run(args),
         Verb::Cat(args) => cat::run(args),
         Verb::Group(verb) => group::run(verb),
         Verb::Queue(verb) => queue::run(verb),

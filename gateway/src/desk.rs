@@ -93,6 +93,8 @@ pub(crate) struct Desk {
     pub(crate) grpc_writes: Semaphore,
     /// Bytes for the messages of other gRPC calls.
     pub(crate) grpc_bytes: Arc<Semaphore>,
+    /// Bytes that replays hold or have reserved.
+    pub(crate) replay_bytes: Cell<usize>,
     /// Permits for searches.
     pub(crate) searches: Semaphore,
     /// Collector of traces.
@@ -143,6 +145,7 @@ impl Desk {
             sockets: Semaphore::new(SOCKETS_MAX),
             grpc_writes: Semaphore::new(GRPC_WRITES_MAX),
             grpc_bytes: Arc::new(Semaphore::new(BODIES_BYTES_MAX)),
+            replay_bytes: Cell::new(0),
             searches: Semaphore::new(SEARCHES_MAX),
             traces_to: config.traces_to,
             search_rate: config.search_rate,

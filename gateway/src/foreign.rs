@@ -26,7 +26,7 @@ pub fn read(data: &[u8]) {
     if let Ok(query) = Query::parse(query, &known) {
         for value in known.iter().filter_map(|name| query.get(name)) {
             // Any result is fine as long as nothing panics.
-            drop(places::parse(value));
+            drop(places::parse_place(value, None));
         }
     }
     let again = decode_path(&encode(query));

@@ -7,16 +7,18 @@
 //! Source: docs/design/gateway.md#records.
 
 pub(crate) mod conditions;
-mod filter;
 mod following;
 mod hub;
 mod lens;
 mod reading;
+mod replaying;
 mod searching;
 mod value;
 mod writing;
 
 use model::batch::{BatchBuilder, BatchInfo, NewRecord, Records};
+use model::filter::{Candidate, Filter};
+use model::ids::PartitionId;
 use serde_json::value::RawValue;
 use value::Form;
 
@@ -25,6 +27,7 @@ pub(crate) use lens::Lens;
 pub(crate) use reading::{ANSWER_BYTES, Cursor, wait, write as write_cursor};
 pub(crate) use reading::{PARAMETERS as READ, Reading, UNPACKED_BYTES_MAX, fetch, parse, read};
 pub(crate) use reading::{newest, snapshot};
+pub(crate) use replaying::{Extent, Replaying};
 pub(crate) use searching::{PARAMETERS as SEARCH, search};
 pub(crate) use value::bytes as value_bytes;
 pub(crate) use writing::{PARAMETERS as WRITE, Ready, choose, store, write, write_lines};
@@ -34,19 +37,24 @@ pub(crate) use writing::{PARAMETERS as WRITE, Ready, choose, store, write, write
 /// # Panics
 /// If a round trip fails.
 pub(crate) fn check(filter: &str, cursor: &str, value: &[u8]) {
-    if let Ok(filter) = filter::Filter::parse(filter) {
+    if let Ok(filter) = Filter::parse_search(filter) {
         let mut builder = BatchBuilder::new(0);
         builder.push(&NewRecord::keyed(0, value, value)).ok();
         let batch = builder.build();
         let mut scratch = Vec::new();
-        let info = BatchInfo::parse(&batch);
-        let records =
-            info.and_then(|info| Records::open_within(&batch, &info, &mut scratch, 1 << 20));
-        for record in records.into_iter().flatten().flatten() {
-            filter.takes(&record);
+        if let Ok(info) = BatchInfo::parse(&batch) {
+            let records = Records::open_within(&batch, &info, &mut scratch, 1 << 20);
+            for record in records.into_iter().flatten().flatten() {
+                std::hint::black_box(filter.judge(&Candidate::new(
+                    &record,
+                    &info,
+                    PartitionId::new(0),
+                )));
+            }
         }
     }
     conditions::version(Some(cursor), None).ok();
+    drop(replaying::parse(cursor));
     if let Ok(cursor) = parse(cursor) {
         let again = parse(&reading::write(&cursor)).ok();
         assert_eq!(again, Some(cursor), "a cursor is read as it was written");

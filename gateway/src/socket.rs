@@ -5,6 +5,7 @@
 //! Invariants: every answer carries the number of its question; a subscription ends with `done` or a problem.
 //! Source: docs/design/gateway.md#records, docs/design/gateway.md#grpc; RFC 6455.
 
+mod replay;
 mod subscription;
 
 use std::cell::RefCell;
@@ -72,6 +73,9 @@ struct Question {
     /// An HTTP path whose response is sent whenever it changes.
     #[serde(default)]
     watch: Option<String>,
+    /// An order for a replay.
+    #[serde(default)]
+    steer: Option<String>,
     #[serde(default)]
     cancel: bool,
 }
@@ -79,6 +83,8 @@ struct Question {
 #[derive(Deserialize)]
 struct Subscribe {
     topic: String,
+    #[serde(default)]
+    replay: Option<replay::Wish>,
     /// Parameters of a read.
     #[serde(flatten)]
     wishes: BTreeMap<String, Value>,
@@ -288,10 +294,9 @@ impl Talk {
             }
         };
         let id = question.id;
-        if let Some(credit) = question.credit
-            && let Some((subscription, _)) = self.running.borrow().get(&id)
-        {
-            subscription.grant(credit);
+        if let Some((subscription, _)) = self.running.borrow().get(&id) {
+            question.credit.inspect(|more| subscription.grant(*more));
+            replay::steer(subscription, question.steer.as_deref());
         }
         if question.cancel
             && let Some((_, task)) = self.running.borrow_mut().remove(&id)
@@ -330,7 +335,7 @@ impl Talk {
             let ended = match (question.subscribe, question.watch) {
                 (Some(subscribe), _) => {
                     let topic = subscribe.topic.clone();
-                    let following = Box::pin(talk.follow(id, subscribe, &own));
+                    let following = Box::pin(talk.subscribe(id, subscribe, &own));
                     talk.visitor
                         .while_allowed(Operation::Read, &topic, following)
                         .await

@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use super::client::{Cluster, Creates};
 use super::consume::{self, Event, Reading};
 use super::failure::{Failure, Kind};
-use super::offsets::position;
+use super::offsets::place;
 use super::output::{self, Format, Listing};
 use super::{Remote, acl, read, topic};
 
@@ -265,8 +265,9 @@ fn read_topic(
     sink: Sink<'_>,
 ) -> Result<(), Failure> {
     let mut plan = Reading {
-        from: position(from)?,
-        upto: Some(position(until)?),
+        from: place(from, None)?,
+        upto: Some(place(until, None)?),
+        filter: None,
         partitions: vec![0],
         number: None,
         exits: true,

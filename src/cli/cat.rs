@@ -21,7 +21,7 @@ use super::client::{Cluster, Creates, endpoint};
 use super::consume::{Event, Reading, read};
 use super::failure::{Failure, Kind};
 use super::format::{RecordFormat, as_json, delimiter};
-use super::offsets::{Bound, Position, offset_of, position};
+use super::offsets::{Bound, Place, Position, offset_of, place};
 use super::output::Format;
 use super::records::{self, HeaderList, NewRecord, Target};
 use super::{Credentials, clock, output, produce};
@@ -246,6 +246,7 @@ fn consume(args: &Cat, cluster: &mut Cluster) -> Result<(), Failure> {
     let plan = Reading {
         from,
         upto,
+        filter: None,
         partitions: args.partition.into_iter().collect(),
         number: args.count,
         exits: args.exit,
@@ -279,13 +280,13 @@ fn consume(args: &Cat, cluster: &mut Cluster) -> Result<(), Failure> {
     })
 }
 
-fn range(offsets: &[String]) -> Result<(Position, Option<Position>), Failure> {
-    let mut from = Position::Start;
+fn range(offsets: &[String]) -> Result<(Place, Option<Place>), Failure> {
+    let mut from = Place::Each(Position::Start);
     let mut upto = None;
     for text in offsets {
         match text.strip_prefix("e@") {
-            Some(time) => upto = Some(position(&format!("@{time}"))?),
-            None => from = position(text)?,
+            Some(time) => upto = Some(place(&format!("@{time}"), None)?),
+            None => from = place(text, None)?,
         }
     }
     Ok((from, upto))

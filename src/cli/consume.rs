@@ -8,12 +8,13 @@
 use api::partition::Isolation;
 use clap::Args;
 use kafka_wire::metadata_response::MetadataResponseTopic;
+use model::filter::Filter;
 
 use super::Remote;
 use super::client::{Cluster, Creates};
 use super::failure::{Failure, Kind};
 use super::format::{RecordFormat, as_json};
-use super::offsets::{Position, position, resolve};
+use super::offsets::{Bound, Locator, Place, bound_of, place};
 use super::output::{self, Format};
 use super::records::{self, ReadRecord, Wanted};
 
@@ -21,7 +22,7 @@ use super::records::{self, ReadRecord, Wanted};
 pub(crate) struct Consume {
     /// Topic.
     topic: String,
-    /// Where to begin: start, end, 42, -10, +5, @-2h, @2026-11-20T10:00.
+    /// Where to begin: start, end, 42, -10, +5, @-2h, @2026-11-20T10:00, 09:30, group:NAME, committed.
     #[arg(
         short,
         long,
@@ -33,6 +34,12 @@ pub(crate) struct Consume {
     /// The same as -o start.
     #[arg(long, conflicts_with = "offset")]
     from_beginning: bool,
+    /// The group whose commits `-o committed` means. It is not joined and does not move.
+    #[arg(long, required_if_eq("offset", "committed"))]
+    group: Option<String>,
+    /// Only records that match a filter, such as 'header.region == "eu" && value.px > 100'.
+    #[arg(long = "where", allow_hyphen_values = true, value_name = "FILTER")]
+    filter: Option<String>,
     /// Stop after this many records.
     #[arg(short, long)]
     number: Option<u64>,
@@ -67,13 +74,19 @@ pub(crate) fn run(args: &Consume) -> Result<(), Failure> {
             "note: reading begins and stops at the end; add -o start for the stored records",
         );
     }
-    let from = position(offset)?;
+    let from = place(offset, args.group.as_deref())?;
+    if args.group.is_some() && offset != "committed" {
+        return Err(Failure::new(Kind::Usage, "consume joins no group")
+            .fix("add -o committed to begin at the group's commits, or leave --group out"));
+    }
+    let filter = args.filter.as_deref().map(records::filter).transpose()?;
     let format = RecordFormat::parse(&args.format)?;
     let mut cluster = args.remote.open()?;
     let topic = cluster.topic(&args.topic, Creates::Nothing)?;
     let plan = Reading {
         from,
         upto: None,
+        filter,
         partitions: args.partitions.clone(),
         number: args.number,
         exits: args.exit,
@@ -96,9 +109,11 @@ pub(crate) fn run(args: &Consume) -> Result<(), Failure> {
 #[derive(Clone, Debug)]
 pub(crate) struct Reading {
     /// Where to begin.
-    pub(crate) from: Position,
+    pub(crate) from: Place,
     /// Where to end (exclusive), if not at `exits`.
-    pub(crate) upto: Option<Position>,
+    pub(crate) upto: Option<Place>,
+    /// Which records, if not all.
+    pub(crate) filter: Option<Filter>,
     /// Which partitions; empty for all.
     pub(crate) partitions: Vec<i32>,
     /// Stop after this many records.
@@ -130,6 +145,7 @@ struct Cursor {
     /// The high watermark when reading began, if it stops somewhere.
     known_end: Option<i64>,
     isolation: Isolation,
+    filter: Option<Filter>,
     is_done: bool,
     has_reported_end: bool,
 }
@@ -177,16 +193,20 @@ fn open_cursors(
     }
     let name = topic.name.as_ref().map_or("", |name| name.as_str());
     let mut cursors = Vec::new();
+    let from = Locator::new(cluster, topic, &plan.from, plan.isolation)?;
+    let upto = plan
+        .upto
+        .as_ref()
+        .map(|upto| Locator::new(cluster, topic, upto, plan.isolation));
+    let upto = upto.transpose()?;
     for partition in partitions {
-        let mut locate = |position| {
-            cluster.on_leader(topic, partition, |leader| {
-                resolve(position, leader, name, partition)
-            })
-        };
-        let offset = locate(plan.from)?;
-        let upto = plan.upto.map(&mut locate).transpose()?;
+        let offset = from.locate(cluster, partition)?;
+        let upto = upto
+            .as_ref()
+            .map(|upto| upto.locate(cluster, partition))
+            .transpose()?;
         let known_end = (plan.exits || upto.is_some())
-            .then(|| locate(Position::End))
+            .then(|| bound_of(cluster, topic, partition, Bound::End))
             .transpose()?;
         let stop_at = upto.or(known_end);
         let is_done = stop_at.is_some_and(|stop| offset >= stop);
@@ -196,6 +216,7 @@ fn open_cursors(
             stop_at,
             known_end,
             isolation: plan.isolation,
+            filter: plan.filter.clone(),
             is_done,
             has_reported_end: false,
         });
@@ -222,7 +243,7 @@ fn advance(
         bytes_max: 4 * 1024 * 1024,
         isolation: cursor.isolation,
     };
-    let answer = records::fetch(cluster, topic, wanted)?;
+    let answer = records::fetch_where(cluster, topic, wanted, cursor.filter.as_ref())?;
     for record in &answer.records {
         let is_past = cursor.stop_at.is_some_and(|stop| record.offset >= stop);
         if is_past || left == 0 {

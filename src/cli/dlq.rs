@@ -49,7 +49,7 @@ struct Chosen {
     /// Only these dead letters, such as 0@17.
     #[arg(value_name = "PARTITION@OFFSET")]
     letters: Vec<String>,
-    /// Only those that match a filter of `rapidmq search`, such as 'header.region:eu value.px>100'.
+    /// Only those that match a filter, such as 'header.region == "eu" && value.px > 100'.
     #[arg(long = "where", allow_hyphen_values = true, value_name = "FILTER")]
     filter: Option<String>,
     /// Only those that this group gave up.

@@ -406,6 +406,29 @@ fn seconds_behind(
     None
 }
 
+/// The commits of a group in one topic, by partition.
+///
+/// # Errors
+/// The broker refused, or there are none.
+pub(super) fn commits_in(
+    cluster: &mut Cluster,
+    name: &str,
+    topic: &str,
+) -> Result<BTreeMap<i32, i64>, Failure> {
+    let all = committed_by_partition(&committed(cluster, name)?, &topic_names(cluster)?);
+    let own = all
+        .into_iter()
+        .filter(|((own, _), offset)| own == topic && *offset >= 0);
+    let own: BTreeMap<_, _> = own
+        .map(|((_, partition), offset)| (partition, offset))
+        .collect();
+    if own.is_empty() {
+        let what = format!("group `{name}` has no offsets in `{topic}`");
+        return Err(Failure::new(Kind::NotFound, what).fix("`rapidmq group list` shows the groups"));
+    }
+    Ok(own)
+}
+
 fn committed(cluster: &mut Cluster, name: &str) -> Result<OffsetFetchResponse, Failure> {
     let mut group = OffsetFetchRequestGroup::default();
     group.group_id = StrBytes::from(name);

@@ -153,7 +153,7 @@ pub(crate) struct Settle {
 pub(crate) struct Start {
     #[command(flatten)]
     queue: Queue,
-    /// start, end, 42, -10, +5, @-2h, @2026-11-20T10:00, or group:NAME for the commits of a consumer group.
+    /// start, end, 42, -10, +5, @-2h, @2026-11-20T10:00, 09:30, or group:NAME for the commits of a consumer group.
     #[arg(long, allow_hyphen_values = true, value_name = "PLACE")]
     at: String,
     #[command(flatten)]

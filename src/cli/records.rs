@@ -6,14 +6,17 @@
 //! Source: docs/design/kafka.md#record-batches, docs/design/interface.md#conventions.
 
 use api::partition::{Isolation, Uncommitted};
-use bytes::Bytes;
 use kafka_wire::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use kafka_wire::metadata_response::MetadataResponseTopic;
 use kafka_wire::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use kafka_wire_core::{StrBytes, Uuid};
-use model::batch::{BatchBuilder, BatchProducer, Batches, Compression, Records};
-use model::ids::ProducerId;
+use model::batch::{
+    BatchBuilder, BatchError, BatchInfo, BatchProducer, Compression, Record, Records,
+};
+use model::filter::{Candidate, Filter};
+use model::ids::{PartitionId, ProducerId};
 use model::offset::Offset;
+use model::replay::Piece;
 
 use super::client::{Cluster, Connection};
 use super::failure::{Failure, Kind};
@@ -198,16 +201,106 @@ pub(crate) fn fetch(
     topic: &MetadataResponseTopic,
     wanted: Wanted,
 ) -> Result<Answer, Failure> {
-    cluster.on_leader(topic, wanted.partition, |leader| {
+    fetch_where(cluster, topic, wanted, None)
+}
+
+/// As [`fetch`], but only the records that a filter matches.
+///
+/// # Errors
+/// As [`fetch`].
+pub(crate) fn fetch_where(
+    cluster: &mut Cluster,
+    topic: &MetadataResponseTopic,
+    wanted: Wanted,
+    filter: Option<&Filter>,
+) -> Result<Answer, Failure> {
+    let fetched = cluster.on_leader(topic, wanted.partition, |leader| {
         fetch_from(leader, topic, wanted)
+    });
+    let (piece, high_watermark) = fetched?;
+    let (mut records, mut scratch) = (Vec::new(), Vec::new());
+    for (info, batch) in &piece.batches {
+        for record in Records::open(batch, info, &mut scratch).map_err(damaged)? {
+            let record = record.map_err(damaged)?;
+            if record.offset(info).to_wire() >= wanted.offset {
+                records.extend(chosen((wanted.partition, info), &record, filter));
+            }
+        }
+    }
+    Ok(Answer {
+        records,
+        next_offset: piece.next.to_wire().max(wanted.offset),
+        end: piece.readable_end.to_wire(),
+        high_watermark,
     })
 }
 
+/// The batches of one fetch, unopened.
+///
+/// # Errors
+/// As [`fetch`].
+pub(crate) fn fetch_piece(
+    cluster: &mut Cluster,
+    topic: &MetadataResponseTopic,
+    wanted: Wanted,
+) -> Result<Piece, Failure> {
+    let fetched = cluster.on_leader(topic, wanted.partition, |leader| {
+        fetch_from(leader, topic, wanted)
+    });
+    fetched.map(|(piece, _)| piece)
+}
+
+/// Compiles the text of `--where`.
+///
+/// # Errors
+/// It has a mistake.
+pub(crate) fn filter(text: &str) -> Result<Filter, Failure> {
+    Filter::parse_search(text).map_err(|error| {
+        let what = format!("the filter is wrong at character {}", error.place);
+        Failure::new(Kind::Usage, what)
+            .why(error.why)
+            .fix(error.fix)
+    })
+}
+
+/// A copy of the record, unless a filter passes it by.
+pub(crate) fn chosen(
+    (partition, batch): (i32, &BatchInfo),
+    record: &Record<'_>,
+    filter: Option<&Filter>,
+) -> Option<ReadRecord> {
+    let candidate = Candidate::new(record, batch, PartitionId::new(partition.cast_unsigned()));
+    let header = |(name, value): (&[u8], Option<&[u8]>)| {
+        (
+            String::from_utf8_lossy(name).into_owned(),
+            value.map(<[u8]>::to_vec),
+        )
+    };
+    let is_wanted = filter.is_none_or(|filter| filter.matches(&candidate));
+    is_wanted.then(|| ReadRecord {
+        partition,
+        offset: candidate.offset.to_wire(),
+        timestamp: candidate.timestamp_ms,
+        key: record.key.map(<[u8]>::to_vec),
+        value: record.value.map(<[u8]>::to_vec),
+        headers: record.headers.map(header).collect(),
+    })
+}
+
+/// The failure for bytes that are no record batches.
+pub(crate) fn damaged(error: BatchError) -> Failure {
+    Failure::new(
+        Kind::Failed,
+        format!("the broker sent damaged records: {error}"),
+    )
+}
+
+/// The batches, and the high watermark.
 fn fetch_from(
     leader: &mut Connection,
     topic: &MetadataResponseTopic,
     wanted: Wanted,
-) -> Result<Answer, Failure> {
+) -> Result<(Piece, i64), Failure> {
     let response = leader.call(&fetch_request(topic, wanted))?;
     wire_error::check(response.error_code, "fetching")?;
     let answer = response
@@ -220,15 +313,9 @@ fn fetch_from(
         answer.error_code,
         &format!("reading partition {}", wanted.partition),
     )?;
-    let bytes = answer.records.clone().unwrap_or_default();
-    let mut found = Answer {
-        records: Vec::new(),
-        next_offset: wanted.offset,
-        high_watermark: answer.high_watermark,
-        end: match wanted.isolation {
-            Isolation::ReadUncommitted | Isolation::Stored => answer.high_watermark,
-            Isolation::ReadCommitted => answer.last_stable_offset,
-        },
+    let end = match wanted.isolation {
+        Isolation::ReadUncommitted | Isolation::Stored => answer.high_watermark,
+        Isolation::ReadCommitted => answer.last_stable_offset,
     };
     let aborted = answer
         .aborted_transactions
@@ -238,14 +325,10 @@ fn fetch_from(
             let producer = ProducerId::new(aborted.producer_id.try_into().ok()?);
             Some((producer, Offset::from_wire(aborted.first_offset)?))
         });
-    let uncommitted = Uncommitted::new(aborted.collect());
-    decode(&bytes, wanted, uncommitted, &mut found).map_err(|error| {
-        Failure::new(
-            Kind::Failed,
-            format!("the broker sent damaged records: {error}"),
-        )
-    })?;
-    Ok(found)
+    let mut uncommitted = Uncommitted::new(aborted.collect());
+    let end = Offset::from_wire(end).unwrap_or(Offset::ZERO);
+    let piece = Piece::new(&answer.records, end, |batch| uncommitted.has(batch));
+    Ok((piece.map_err(damaged)?, answer.high_watermark))
 }
 
 fn fetch_request(topic: &MetadataResponseTopic, wanted: Wanted) -> FetchRequest {
@@ -270,46 +353,4 @@ fn fetch_request(topic: &MetadataResponseTopic, wanted: Wanted) -> FetchRequest 
     request.session_epoch = -1;
     request.topics = vec![of_topic];
     request
-}
-
-fn decode(
-    bytes: &Bytes,
-    wanted: Wanted,
-    mut uncommitted: Uncommitted,
-    found: &mut Answer,
-) -> Result<(), model::batch::BatchError> {
-    let mut scratch = Vec::new();
-    for batch in Batches::new(bytes) {
-        // The last batch of an answer may be cut short: it comes whole with the next fetch.
-        let Ok((info, batch)) = batch else { break };
-        found.next_offset = info.last_offset().to_wire() + 1;
-        if uncommitted.has(&info) {
-            continue;
-        }
-        for record in Records::open(batch, &info, &mut scratch)? {
-            let record = record?;
-            let offset = record.offset(&info).to_wire();
-            if offset < wanted.offset {
-                continue;
-            }
-            let timestamp = record.timestamp(&info);
-            found.records.push(ReadRecord {
-                partition: wanted.partition,
-                offset,
-                timestamp,
-                key: record.key.map(<[u8]>::to_vec),
-                value: record.value.map(<[u8]>::to_vec),
-                headers: record
-                    .headers
-                    .map(|(name, value)| {
-                        (
-                            String::from_utf8_lossy(name).into_owned(),
-                            value.map(<[u8]>::to_vec),
-                        )
-                    })
-                    .collect(),
-            });
-        }
-    }
-    Ok(())
 }

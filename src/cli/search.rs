@@ -17,11 +17,11 @@ use crate::logging;
 pub(crate) struct Search {
     /// Topic.
     topic: String,
-    /// Conditions that must all hold: text, key:TEXT, header.NAME:TEXT, value.FIELD>5; after `--`,
-    /// -CONDITION negates one.
+    /// A filter such as 'value.px > 5 || key == "a"', or words that must all hold: text, key:TEXT,
+    /// header.NAME:TEXT, value.FIELD>5; after `--`, -WORD negates one.
     #[arg(required = true)]
     filter: Vec<String>,
-    /// Where to begin: start, 42, -1000, @-2h, @2026-11-20T10:00.
+    /// Where to begin: start, 42, -1000, @-2h, @2026-11-20T10:00, 09:30, group:NAME.
     #[arg(
         long,
         default_value = "@-15m",

@@ -312,7 +312,7 @@ impl Part {
         self.next = offset.next();
         let mut letter = Letter::of(self.partition, record, batch);
         letter.is_open = self.first_open(offset) == offset;
-        if !choice.takes(&letter) || !choice.lens.takes(record) {
+        if !choice.takes(&letter) || !choice.lens.takes(self.partition, record, batch) {
             return;
         }
         match choice.purpose {

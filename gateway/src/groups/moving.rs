@@ -122,9 +122,14 @@ async fn targets(
     let mut targets = Vec::new();
     match (&wanted.to, wanted.offsets.is_empty()) {
         (Some(to), true) => {
-            let position = places::parse(to)?;
+            let place = places::parse_place(to, None)?;
+            let mut known = BTreeMap::new();
             for (topic, partition) in chosen(ask, wanted, committed)? {
-                let key = TopicKey::Name(topic.clone());
+                if !known.contains_key(&topic) {
+                    let positions = places::Positions::of(&ask.visitor, &topic, &place).await?;
+                    known.insert(topic.clone(), positions);
+                }
+                let (key, position) = (TopicKey::Name(topic.clone()), known[&topic].get(partition));
                 let after = places::resolve(cores, (&key, partition), position).await?;
                 let before = before(&topic, partition);
                 targets.push(Target {

@@ -61,6 +61,9 @@ pub(super) fn wishes(request: &FetchRequest) -> Vec<(&'static str, String)> {
     let all = [
         ("json", "text".to_owned()),
         ("from", request.from.clone()),
+        ("group", request.group.clone()),
+        // A subscription replaces it, and a single read refuses it.
+        ("replay", request.replay.iter().map(|_| "true").collect()),
         ("cursor", request.cursor.clone()),
         ("partitions", partitions.collect::<Vec<_>>().join(",")),
         ("filter", request.filter.clone()),
@@ -123,6 +126,7 @@ fn time(value: &Value) -> i64 {
 /// Records of an answer.
 pub(super) fn fetched(answer: &Value) -> FetchResponse {
     let records = items(answer, "records").map(|record| Record {
+        topic: text(&record["topic"]),
         partition: Some(small(&record["partition"])),
         offset: number(&record["offset"]),
         timestamp_ms: time(&record["timestamp"]),
@@ -136,6 +140,7 @@ pub(super) fn fetched(answer: &Value) -> FetchResponse {
             .collect(),
     });
     FetchResponse {
+        state: text(&answer["state"]),
         records: records.collect(),
         next: text(&answer["next"]),
         records_gone: answer["records_gone"].as_u64().unwrap_or(0),
@@ -170,6 +175,7 @@ pub(super) fn question(question: StreamRequest) -> Value {
     let mut asked = Map::from_iter([("id".to_owned(), json!(question.id))]);
     let (name, value) = match question.ask {
         None => return Value::Object(asked),
+        Some(Ask::Steer(order)) => ("steer", json!(order)),
         Some(Ask::Credit(credit)) => ("credit", json!(credit)),
         Some(Ask::Cancel(is_over)) => ("cancel", json!(is_over)),
         Some(Ask::Commit(commit)) => {
@@ -190,6 +196,17 @@ pub(super) fn question(question: StreamRequest) -> Value {
                 .map(|(name, wish)| (name.to_owned(), json!(wish)))
                 .collect();
             subscribe.insert("topic".to_owned(), json!(fetch.topic));
+            if let Some(replay) = fetch.replay {
+                let given = |text: String| Some(text).filter(|text| !text.is_empty());
+                let replay = json!({
+                    "topics": replay.topics,
+                    "to": given(replay.to),
+                    "speed": given(replay.speed),
+                    "then_live": replay.then_live,
+                    "paused": replay.paused,
+                });
+                subscribe.insert("replay".to_owned(), replay);
+            }
             ("subscribe", Value::Object(subscribe))
         }
     };

@@ -7,7 +7,7 @@
 
 use api::access::{Operation, Resource};
 use api::metadata::{ConfigResource, NewTopic, TopicKey, TopicView};
-use api::problem::{BAD_BODY, CONTRADICTION, QUEUE_HAS_MEMBERS, UNKNOWN_GROUP};
+use api::problem::{BAD_BODY, CONTRADICTION, QUEUE_HAS_MEMBERS};
 use api::queue::{QueueCommand, QueueView};
 use api::{Problem, Reply, TopicCommand, TopicReply};
 use model::ids::PartitionId;
@@ -251,31 +251,10 @@ async fn positions(
     at: &str,
 ) -> Result<Vec<(PartitionId, Position)>, Problem> {
     let partitions = topic.partitions.iter().map(|one| one.partition);
-    let Some(group) = at.strip_prefix("group:") else {
-        let position = places::parse(at).map_err(|problem| {
-            Problem::new(BAD_BODY, format!("{}, or group:NAME", problem.detail))
-        })?;
-        return Ok(partitions.map(|one| (one, position)).collect());
-    };
-    ask.visitor
-        .require(Operation::Describe, Resource::Group(group))?;
-    let tables = ask.visitor.tables_now().await?;
-    let commits = tables
-        .groups()?
-        .get(group)
-        .into_iter()
-        .flat_map(|group| &group.commits);
-    let commits: Vec<_> = commits.filter(|(own, ..)| *own == topic.name).collect();
-    if commits.is_empty() {
-        let detail = format!("group `{group}` has no offsets in `{}`", topic.name);
-        return Err(Problem::new(UNKNOWN_GROUP, detail));
-    }
-    // Without a commit, the group has finished nothing of a partition.
-    let position = |partition| match commits.iter().find(|(_, own, _)| *own == partition) {
-        Some((.., offset)) => Position::At(*offset),
-        None => Position::Start,
-    };
-    Ok(partitions.map(|one| (one, position(one))).collect())
+    let place =
+        places::parse_place(at, None).map_err(|problem| Problem::new(BAD_BODY, problem.detail))?;
+    let positions = places::Positions::of(&ask.visitor, &topic.name, &place).await?;
+    Ok(partitions.map(|one| (one, positions.get(one))).collect())
 }
 
 /// What a new start does to a queue, in words.

@@ -8,11 +8,11 @@
 use api::Problem;
 use api::problem::BAD_PARAMETER;
 use model::batch::{BatchInfo, Record};
+use model::filter::{Candidate, Filter};
 use model::ids::PartitionId;
 use model::offset::Offset;
 use serde_json::Value;
 
-use super::filter::Filter;
 use super::value::{self, Form};
 use crate::query::Query;
 use crate::topics;
@@ -58,14 +58,21 @@ impl Lens {
                 return Err(Problem::new(BAD_PARAMETER, detail));
             }
         };
-        let filter = Filter::parse(query.get("filter").unwrap_or_default())?;
+        let filter = Filter::parse_search(query.get("filter").unwrap_or_default())
+            .map_err(|error| Problem::new(BAD_PARAMETER, format!("the filter is wrong {error}")))?;
         let name = format!("{form:?} {}", query.get("filter").unwrap_or_default());
         Ok(Self { filter, form, name })
     }
 
     /// Whether a record is wanted.
-    pub(crate) fn takes(&self, record: &Record<'_>) -> bool {
-        self.filter.takes(record)
+    pub(crate) fn takes(
+        &self,
+        partition: PartitionId,
+        record: &Record<'_>,
+        batch: &BatchInfo,
+    ) -> bool {
+        self.filter
+            .matches(&Candidate::new(record, batch, partition))
     }
 
     /// The record, if it is wanted.
@@ -75,7 +82,7 @@ impl Lens {
         record: &Record<'_>,
         batch: &BatchInfo,
     ) -> Option<Found> {
-        if !self.filter.takes(record) {
+        if !self.takes(partition, record, batch) {
             return None;
         }
         let (time, offset) = (record.timestamp(batch), record.offset(batch));

@@ -24,7 +24,7 @@ use bytes::Bytes;
 use model::batch::{BatchError, BatchInfo, Batches, Compression, Records};
 use model::ids::PartitionId;
 use model::limits::http::{ANSWER_TIME_MAX, READ_BYTES_MAX, RECORDS_MAX, WAIT_MAX};
-use model::offset::{Offset, Position};
+use model::offset::Offset;
 use model::time::words::duration_ms;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
@@ -43,6 +43,7 @@ use crate::topics;
 /// Parameters of a read.
 pub(crate) const PARAMETERS: &[&str] = &[
     "from",
+    "group",
     "cursor",
     "partitions",
     "filter",
@@ -53,6 +54,10 @@ pub(crate) const PARAMETERS: &[&str] = &[
 
 /// The default number of records per response.
 const RECORDS: usize = 100;
+/// The records of each partition that a reader without a position gets.
+const RECENT: u64 = 10;
+/// How long they are looked for. A view may have none in a long log, and a look at it must not fail.
+const RECENT_TIME_MAX: Duration = Duration::from_secs(5);
 /// Partitions that a reader waits on at once. With more, it polls.
 const WAITING_MAX: usize = 64;
 /// The polling interval.
@@ -318,14 +323,24 @@ async fn begin(ask: &Ask, cores: &Cores, topic: &TopicView) -> Result<Cursor, Pr
     if let Some(text) = place(ask) {
         return parse(text);
     }
-    let position = match ask.query.get("from") {
-        Some(text) => places::parse(text)?,
-        None => Position::BeforeEnd(10),
+    let positions = match ask.query.get("from") {
+        Some(text) => {
+            let place = places::parse_place(text, ask.query.get("group"))?;
+            Some(places::Positions::of(&ask.visitor, &topic.name, &place).await?)
+        }
+        None => None,
     };
-    let key = TopicKey::Id(topic.id);
+    let (key, deadline) = (
+        TopicKey::Id(topic.id),
+        crate::clock::now() + RECENT_TIME_MAX,
+    );
     let mut cursor = Cursor::new();
     for partition in chosen(ask, topic)? {
-        let offset = places::resolve(cores, (&key, partition), position).await?;
+        let at = (&key, partition);
+        let offset = match &positions {
+            Some(positions) => places::resolve(cores, at, positions.get(partition)).await?,
+            None => places::recent(cores, at, RECENT, deadline).await?,
+        };
         cursor.insert(partition, offset);
     }
     Ok(cursor)
@@ -422,7 +437,7 @@ pub(crate) async fn newest(
 }
 
 /// Whether the records are few and uncompressed.
-fn is_light(fetched: &Fetched) -> bool {
+pub(super) fn is_light(fetched: &Fetched) -> bool {
     let mut batches = fetched.records.iter().flat_map(|chunk| Batches::new(chunk));
     let is_open = |info: &BatchInfo| info.compression == Compression::None;
     fetched.bytes <= AT_ONCE_BYTES
@@ -504,7 +519,7 @@ impl Part {
 }
 
 /// Waits until any partition has records, with a timeout.
-async fn wait_for_any(
+pub(super) async fn wait_for_any(
     cores: &Rc<Cores>,
     topic: &TopicView,
     cursor: &Cursor,

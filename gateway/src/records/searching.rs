@@ -19,7 +19,7 @@ use bytes::Bytes;
 use model::batch::{BatchError, BatchInfo, Batches, Records};
 use model::ids::{PartitionId, TopicPartition};
 use model::limits::http::{READ_BYTES_MAX, RECORDS_MAX, SEARCH_TIME_MAX};
-use model::offset::{Offset, Position};
+use model::offset::{Offset, Place, Position};
 use serde_json::json;
 use tokio::sync::mpsc::{self, Sender};
 use tokio::task::{spawn_blocking, spawn_local};
@@ -311,19 +311,21 @@ async fn ranges(
     let key = TopicKey::Id(topic.id);
     let cursor = ask.query.get("cursor").map(reading::parse).transpose()?;
     let from = match ask.query.get("from") {
-        Some(text) => places::parse(text)?,
+        Some(text) => places::parse_place(text, None)?,
         None => {
             let ago = i64::try_from(FROM.as_millis()).unwrap_or(0);
-            Position::Time(clock::wall_ms() - ago)
+            Place::Each(Position::Time(clock::wall_ms() - ago))
         }
     };
-    let to = places::parse(ask.query.get("to").unwrap_or("end"))?;
+    let to = places::parse_end(&from, ask.query.get("to").unwrap_or("end"), None)?;
+    let from = places::Positions::of(&ask.visitor, &topic.name, &from).await?;
+    let to = places::Positions::of(&ask.visitor, &topic.name, &to).await?;
     let mut ranges = Vec::new();
     for partition in reading::chosen(ask, topic)? {
         let at = (&key, partition);
-        let end = places::resolve(cores, at, to).await?;
+        let end = places::resolve(cores, at, to.get(partition)).await?;
         let start = match &cursor {
-            None => places::resolve(cores, at, from).await?,
+            None => places::resolve(cores, at, from.get(partition)).await?,
             Some(cursor) => *cursor.get(&partition).ok_or_else(|| {
                 let detail = format!("the cursor has no partition {partition}");
                 Problem::new(UNKNOWN_PARTITION, detail)

@@ -25,15 +25,18 @@ const WAIT: Duration = Duration::from_secs(30);
 /// A subscription and its credit.
 #[derive(Default)]
 pub(super) struct Subscription {
-    credit: Cell<u64>,
-    more: Notify,
+    /// Of a replay.
+    pub(super) orders: super::replay::Orders,
+    pub(super) credit: Cell<u64>,
+    /// Tells of more credit, or of an order.
+    pub(super) more: Notify,
 }
 
 impl Subscription {
     pub(super) fn new(credit: u64) -> Self {
         Self {
             credit: Cell::new(credit),
-            more: Notify::new(),
+            ..Self::default()
         }
     }
 
@@ -49,7 +52,7 @@ impl Subscription {
         usize::try_from(self.credit.get()).unwrap_or(usize::MAX)
     }
 
-    fn spend(&self, count: usize) {
+    pub(super) fn spend(&self, count: usize) {
         let count = u64::try_from(count).unwrap_or(u64::MAX);
         self.credit.set(self.credit.get().saturating_sub(count));
     }

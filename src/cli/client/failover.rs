@@ -77,6 +77,14 @@ impl Cluster {
         outcome
     }
 
+    /// Makes all connections anew, and keeps the sequence numbers.
+    ///
+    /// # Errors
+    /// No broker answers.
+    pub(crate) fn renew(&mut self) -> Result<(), Failure> {
+        self.persist(Self::reconnect)
+    }
+
     /// Moves on to the next broker, because the present one may be dead or cut off with old metadata.
     fn reconnect(&mut self) -> Result<(), Failure> {
         self.leaders.clear();

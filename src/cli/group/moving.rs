@@ -5,6 +5,7 @@
 //! Invariants: with `--dry-run` nothing changes, and the table is the same.
 //! Source: docs/design/interface.md#conventions, docs/design/kafka.md#classic-groups.
 
+use api::partition::Isolation;
 use clap::Args;
 use kafka_wire::delete_groups_request::DeleteGroupsRequest;
 use kafka_wire::offset_commit_request::{
@@ -17,7 +18,7 @@ use super::{NOT_FOUND, committed, committed_by_partition, described, topic_names
 use crate::cli::Remote;
 use crate::cli::client::{Cluster, Coordinated, Creates};
 use crate::cli::failure::{Failure, Kind};
-use crate::cli::offsets::{Position, position, resolve};
+use crate::cli::offsets::{Locator, Place, place};
 use crate::cli::output::{self, Listing};
 use crate::cli::wire_error;
 
@@ -25,8 +26,8 @@ use crate::cli::wire_error;
 pub(crate) struct Reset {
     /// Group id.
     group: String,
-    /// Target: start, end, 42, -10 (before the end), +5 (after the start), @-2h or
-    /// @2026-11-20T10:00.
+    /// Target: start, end, 42, -10 (before the end), +5 (after the start), @-2h,
+    /// @2026-11-20T10:00, or group:NAME for the commits of another group.
     #[arg(long, allow_hyphen_values = true, value_name = "PLACE")]
     to: String,
     /// Only this topic, all of its partitions; repeatable. Defaults to the partitions where the
@@ -76,7 +77,7 @@ impl Target {
 }
 
 pub(super) fn reset(args: &Reset) -> Result<(), Failure> {
-    let position = position(&args.to)?;
+    let place = place(&args.to, None)?;
     if !args.dry_run {
         args.remote
             .confirm("moves a group", (&args.group, args.yes))?;
@@ -91,7 +92,7 @@ pub(super) fn reset(args: &Reset) -> Result<(), Failure> {
         );
         return Err(Failure::new(Kind::Failed, what).fix("stop its consumers first"));
     }
-    let targets = targets(&mut cluster, args, position)?;
+    let targets = targets(&mut cluster, args, &place)?;
     if !args.dry_run {
         commit(&mut cluster, &args.group, &targets)?;
     }
@@ -113,11 +114,7 @@ pub(super) fn reset(args: &Reset) -> Result<(), Failure> {
     )
 }
 
-fn targets(
-    cluster: &mut Cluster,
-    args: &Reset,
-    position: Position,
-) -> Result<Vec<Target>, Failure> {
+fn targets(cluster: &mut Cluster, args: &Reset, place: &Place) -> Result<Vec<Target>, Failure> {
     let response = committed(cluster, &args.group)?;
     let present = committed_by_partition(&response, &topic_names(cluster)?);
     let mut places: Vec<(String, i32)> = Vec::new();
@@ -136,22 +133,17 @@ fn targets(
         return Err(Failure::new(Kind::NotFound, what).fix("name the topic with --topic"));
     }
     let mut targets = Vec::new();
-    for (topic, partition) in places {
-        let metadata = cluster.topic(&topic, Creates::Nothing)?;
-        let mut locate = |position| {
-            cluster.on_leader(&metadata, partition, |leader| {
-                resolve(position, leader, &topic, partition)
-            })
-        };
-        let (start, end) = (locate(Position::Start)?, locate(Position::End)?);
-        let wanted = locate(position)?;
-        let before = present.get(&(topic.clone(), partition)).copied();
-        targets.push(Target {
-            topic,
-            partition,
-            before: before.filter(|before| *before >= 0),
-            after: wanted.clamp(start, end.max(start)),
-        });
+    for of_topic in places.chunk_by(|a, b| a.0 == b.0) {
+        let metadata = cluster.topic(&of_topic[0].0, Creates::Nothing)?;
+        let locator = Locator::new(cluster, &metadata, place, Isolation::ReadCommitted)?;
+        for place @ (topic, partition) in of_topic {
+            targets.push(Target {
+                topic: topic.clone(),
+                partition: *partition,
+                before: present.get(place).copied().filter(|before| *before >= 0),
+                after: locator.locate_inside(cluster, *partition)?,
+            });
+        }
     }
     Ok(targets)
 }

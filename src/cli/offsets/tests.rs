@@ -1,10 +1,13 @@
 //! The forms of an offset on the command line.
 
-use super::{Position, position};
+use super::{Place, Position, place};
 
 #[test]
 fn every_documented_form_parses() {
-    let parse = |text| position(text).expect(text);
+    let parse = |text| match place(text, None).expect(text) {
+        Place::Each(position) => position,
+        Place::Group(name) => panic!("{text} is no group {name}"),
+    };
     assert_eq!(parse("start"), Position::Start);
     assert_eq!(parse("beginning"), Position::Start);
     assert_eq!(parse("end"), Position::End);
@@ -17,6 +20,6 @@ fn every_documented_form_parses() {
 
 #[test]
 fn an_unknown_form_is_a_usage_error_that_shows_the_forms() {
-    let failure = position("soon").expect_err("not an offset");
+    let failure = place("soon", None).expect_err("not an offset");
     assert!(failure.to_string().contains("fix: use start, end, 42"));
 }

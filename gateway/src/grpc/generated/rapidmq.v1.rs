@@ -24,6 +24,9 @@ pub struct Record {
     pub value: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     #[prost(message, repeated, tag = "6")]
     pub headers: ::prost::alloc::vec::Vec<Header>,
+    /// Given in a replay.
+    #[prost(string, tag = "20")]
+    pub topic: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProduceRequest {
@@ -72,9 +75,15 @@ pub struct FetchRequest {
     /// All without it.
     #[prost(int32, repeated, tag = "2")]
     pub partitions: ::prost::alloc::vec::Vec<i32>,
-    /// start, end, 42, -10 (before the end), +5 (after the start), @-2h or @2026-11-20T10:00.
+    /// start, end, 42, -10 (before the end), +5 (after the start), @-2h, @2026-11-20T10:00, 09:30, group:NAME or committed.
     #[prost(string, tag = "3")]
     pub from: ::prost::alloc::string::String,
+    /// Whose commits `committed` means.
+    #[prost(string, tag = "21")]
+    pub group: ::prost::alloc::string::String,
+    /// Only in a subscription: records come in the order and at the pace in which they were written.
+    #[prost(message, optional, tag = "20")]
+    pub replay: ::core::option::Option<Replay>,
     /// `next` of an answer, instead of `from`.
     #[prost(string, tag = "4")]
     pub cursor: ::prost::alloc::string::String,
@@ -87,10 +96,31 @@ pub struct FetchRequest {
     #[prost(string, tag = "7")]
     pub filter: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Replay {
+    /// Further topics.
+    #[prost(string, repeated, tag = "1")]
+    pub topics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Where history ends, in the forms of `from`; the present end without it.
+    #[prost(string, tag = "2")]
+    pub to: ::prost::alloc::string::String,
+    /// A factor such as 10 or 0.5, or max; 1 without it.
+    #[prost(string, tag = "3")]
+    pub speed: ::prost::alloc::string::String,
+    /// New records follow the history.
+    #[prost(bool, tag = "4")]
+    pub then_live: bool,
+    /// It begins with a pause.
+    #[prost(bool, tag = "5")]
+    pub paused: bool,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FetchResponse {
     #[prost(message, repeated, tag = "1")]
     pub records: ::prost::alloc::vec::Vec<Record>,
+    /// Of a replay: playing, paused or live.
+    #[prost(string, tag = "20")]
+    pub state: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub next: ::prost::alloc::string::String,
     /// Records that retention took before they were read.
@@ -102,7 +132,7 @@ pub struct FetchResponse {
 pub struct StreamRequest {
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "stream_request::Ask", tags = "2, 3, 4, 5, 6")]
+    #[prost(oneof = "stream_request::Ask", tags = "2, 3, 20, 4, 5, 6")]
     pub ask: ::core::option::Option<stream_request::Ask>,
 }
 /// Nested message and enum types in `StreamRequest`.
@@ -115,6 +145,9 @@ pub mod stream_request {
         /// So many more records may come.
         #[prost(uint64, tag = "3")]
         Credit(u64),
+        /// An order for a replay: pause, resume, step, or a position such as @09:30.
+        #[prost(string, tag = "20")]
+        Steer(::prost::alloc::string::String),
         #[prost(message, tag = "4")]
         Commit(super::Commit),
         #[prost(message, tag = "5")]
@@ -153,7 +186,7 @@ pub mod stream_response {
         Committed(bool),
         #[prost(message, tag = "5")]
         Problem(super::Problem),
-        /// Why it ended: cancelled, stopping.
+        /// Why it ended: cancelled, stopping, or complete after a replay.
         #[prost(string, tag = "6")]
         Done(::prost::alloc::string::String),
     }
