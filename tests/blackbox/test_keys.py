@@ -3,6 +3,7 @@
 import base64
 import http.client
 import json
+import os
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -135,17 +136,37 @@ def test_keys_of_a_kafka_producer_are_found_after_compaction_and_kill_9(broker):
     assert writer.flush(120) == 0
 
     def is_compacted():
-        assert all(table.do("PUT", f"tick?partition={partition}", "")[0] == 200 for partition in range(3))
-        records = table.get("/v1/topics/prices/records?from=start&max=1000&filter=-key:tick")["records"]
-        return len(records) <= 100
+        # Only what has left the write buffer can be compacted.
+        assert all(table.do("PUT", f"filler?partition={partition}", bytes(400_000))[0] == 200 for partition in range(3))
+        return len(table.get("/v1/topics/prices/records?from=start&max=1000&filter=key:k")["records"]) <= 100
 
-    wait_until("compaction", is_compacted, 120, 0.1)
+    wait_until("compaction", is_compacted, 120, 0.2)
     for _ in range(2):
         found = [table.do("GET", f"k{number}") for number in range(100)]
         assert [body if status == 200 else status for status, _, body in found] == [b"%d" % n for n in range(2900, 2990)] + [404] * 10
         broker.kill()
         broker.start()
         table = Table(broker, "prices")
+
+
+def test_many_keys_are_found_within_the_memory_of_a_core(tmp_path):
+    """With TEST_SOAK there are more than its table holds."""
+    count = 1_100_000 if os.environ.get("TEST_SOAK") else 20_000
+    with Broker(tmp_path / "data", cores=1) as broker:
+        table, writer = Table(broker, "many").create(), producer(broker, **{"queue.buffering.max.messages": count})
+        for number in range(count):
+            writer.produce("many", key=str(number), value=str(number))
+        assert writer.flush(300) == 0
+        for _ in range(2):
+            table = Table(broker, "many")
+            wait_until("a whole index", lambda: table.ask("GET", "/v1/kv/many?max=1")[0] == 200, 300)
+            assert all(table.do("GET", number) == (200, f'"{number}"', b"%d" % number) for number in range(0, count, count // 20))
+            assert table.do("GET", "none")[0] == 404 and table.do("PUT", "0", "late", ABSENT)[0] == 412
+            core = table.get("/v1/cores")["items"][0]
+            assert min(count, 700_000) <= core["key_index_keys"] <= min(count, 1_010_000)
+            assert core["key_index_overflowed_partitions"] == (count > 1_000_000)
+            broker.kill()
+            broker.start()
 
 
 def test_a_transaction_counts_once_it_is_committed_and_holds_up_no_other_key(shared):

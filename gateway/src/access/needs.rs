@@ -23,6 +23,8 @@ pub(crate) enum On {
     QueueTopic,
     /// The group of a queue: the last name in the path.
     QueueGroup,
+    /// The topic of a key: the first name in the path.
+    KeyTopic,
     /// The topic of the audit log.
     Audit,
 }
@@ -48,7 +50,9 @@ impl On {
             Self::Cluster => Resource::Cluster,
             Self::Topic => Resource::Topic(names.last().map_or("", String::as_str)),
             Self::Group => Resource::Group(names.first().map_or("", String::as_str)),
-            Self::QueueTopic => Resource::Topic(names.first().map_or("", String::as_str)),
+            Self::QueueTopic | Self::KeyTopic => {
+                Resource::Topic(names.first().map_or("", String::as_str))
+            }
             Self::QueueGroup => Resource::Group(names.last().map_or("", String::as_str)),
             Self::Audit => Resource::Topic(AUDIT_TOPIC),
         }
@@ -89,7 +93,7 @@ impl std::fmt::Display for Needs {
             Self::Right(operation, on) => {
                 let on = match on {
                     On::Cluster => "cluster",
-                    On::Topic | On::QueueTopic => "topic",
+                    On::Topic | On::QueueTopic | On::KeyTopic => "topic",
                     On::Group | On::QueueGroup => "group",
                     On::Audit => AUDIT_TOPIC,
                 };

@@ -81,6 +81,8 @@ const SEE_TOPIC: Needs = Needs::Right(Operation::Describe, On::Topic);
 const SEE_TOPIC_CONFIGS: Needs = Needs::Right(Operation::DescribeConfigs, On::Topic);
 const READ_TOPIC: Needs = Needs::Right(Operation::Read, On::Topic);
 const WRITE_TOPIC: Needs = Needs::Right(Operation::Write, On::Topic);
+const READ_KEY: Needs = Needs::Right(Operation::Read, On::KeyTopic);
+const WRITE_KEY: Needs = Needs::Right(Operation::Write, On::KeyTopic);
 const PURGE_TOPIC: Needs = Needs::Right(Operation::Delete, On::Topic);
 const DELETE_TOPIC: Needs =
     Needs::Either(&PURGE_TOPIC, &Needs::Right(Operation::Delete, On::Cluster));
@@ -194,9 +196,9 @@ pub(super) const ROUTES: &[Route] = &[
     route!(GET "/v1/delayed/{}" READ_TOPIC delayed::LIST, delayed::list),
     route!(DELETE "/v1/delayed/{}" PURGE_TOPIC delayed::CANCEL, delayed::cancel),
     route!(GET "/v1/kv/{}" READ_TOPIC records::snapshot::PARAMETERS, records::snapshot::list),
-    route!(GET "/v1/kv/{}/{}" READ_TOPIC keys::READ, keys::get),
-    route!(PUT "/v1/kv/{}/{}" WRITE_TOPIC keys::WRITE, keys::put),
-    route!(DELETE "/v1/kv/{}/{}" WRITE_TOPIC keys::WRITE, keys::delete),
+    route!(GET "/v1/kv/{}/{}" READ_KEY keys::READ, keys::get),
+    route!(PUT "/v1/kv/{}/{}" WRITE_KEY keys::WRITE, keys::put),
+    route!(DELETE "/v1/kv/{}/{}" WRITE_KEY keys::WRITE, keys::delete),
     route!(GET "/v1/mirrors" ALTER_CLUSTER &[], now mirrors::list),
     route!(POST "/v1/mirrors" ALTER_CLUSTER &[], mirrors::create, "CREATE_MIRROR"),
     route!(GET "/v1/mirrors/{}" ALTER_CLUSTER &[], now mirrors::describe),
