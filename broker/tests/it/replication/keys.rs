@@ -53,7 +53,7 @@ fn a_leader_that_returns_forgets_the_records_that_it_had_alone() {
 fn a_leader_that_no_follower_confirms_gives_no_value_although_it_has_a_lease() {
     let mut trio = with_a_key();
     trio.nodes[0].is_cut = true;
-    trio.pass(10);
+    trio.pass(100);
     assert_eq!(trio.read(0, 0), Ok(vec![(0, 0)]));
     let read = trio.send(0, get("a"));
     assert_eq!(value(&mut trio, read), None);
