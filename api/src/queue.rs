@@ -260,7 +260,7 @@ pub struct QueueTopic {
 pub struct QueueView {
     /// The share group.
     pub group: String,
-    /// The oldest offset that is not finished.
+    /// The oldest offset that is not finished. With priorities it may lie somewhat before that.
     pub start: Offset,
     /// The end of what the queue may hand out: the high watermark, or the last stable offset.
     pub end: Offset,
@@ -270,6 +270,9 @@ pub struct QueueView {
     pub lag: u64,
     /// Those of them that can be handed out now.
     pub ready: u64,
+    /// The ready ones of each priority, from level 0 on; empty if there is only one level. Records that the queue has not
+    /// sorted yet are missing.
+    pub ready_by_level: Vec<u64>,
     /// Those that members hold.
     pub locked: u64,
     /// Those that wait for the end of a back-off.

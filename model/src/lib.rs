@@ -15,6 +15,7 @@ pub mod map;
 pub mod meter;
 pub mod offset;
 pub mod partitioner;
+pub mod priority;
 pub mod prng;
 pub mod replay;
 pub mod table;

@@ -278,6 +278,28 @@ pub mod queue {
     pub const HAND_OUT_BYTES_MAX: usize = 8 << 20;
 }
 
+/// Priorities in queues.
+pub mod priority {
+    /// Levels of a topic. Each may make a queue read a mixed batch once more.
+    pub const LEVELS_MAX: usize = 8;
+    /// Rules of a topic. A record without the header may be judged by all of them.
+    pub const RULES_MAX: usize = 16;
+    /// Bytes of their text. A side log keeps it for each edition.
+    pub const RULES_BYTES_MAX: usize = 4_096;
+    /// The largest weight of a level.
+    pub const WEIGHT_MAX: u32 = 1_000;
+    /// Hand-outs in a row that pass a lower level over. The next is its turn.
+    pub const STREAK_MAX: u8 = 15;
+    /// Changes of levels or rules that one partition remembers.
+    pub const EDITIONS_MAX: usize = 64;
+    /// Marks of one partition: about 100 KiB. Beyond it, neighbours join.
+    pub const MARKS_MAX: usize = 1_024;
+    /// Runs up to which a lane notes the blocks that have nothing for it. Every write of its queue holds them.
+    pub const SPARSE_RUNS_MAX: usize = 32;
+    /// Bytes of a search for urgent records after which hand-outs no longer wait for its end.
+    pub const SEARCH_BYTES_MAX: usize = 64 << 20;
+}
+
 /// Mirrors of other clusters (ADR-0031).
 pub mod mirror {
     use std::time::Duration;

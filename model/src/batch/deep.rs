@@ -8,7 +8,7 @@
 use super::instructions::instruction_named;
 use super::records::{Headers, Records};
 use super::view::{BatchError, BatchInfo};
-use crate::limits;
+use crate::{limits, priority};
 
 /// Maximum number of keyless records listed. The first few show a client its mistake.
 pub const KEYLESS_LISTED_MAX: usize = 1_000;
@@ -33,7 +33,7 @@ pub struct DeepCheck {
     pub min_timestamp: i64,
     /// Indexes of records without key, the first [`KEYLESS_LISTED_MAX`]; empty under [`KeyRule::Optional`].
     pub keyless: Vec<u32>,
-    /// Whether a record has a header of [`super::instructions`].
+    /// Whether a record has a header of [`super::instructions`], or a priority.
     pub has_instructions: bool,
 }
 
@@ -96,7 +96,8 @@ pub fn deep_check_within(
 }
 
 fn has_instruction(mut headers: Headers<'_>) -> bool {
-    headers.any(|(name, _)| name.starts_with(b"rmq-") && instruction_named(name).is_some())
+    let is_known = |name| instruction_named(name).is_some() || name == priority::HEADER.as_bytes();
+    headers.any(|(name, _)| name.starts_with(b"rmq-") && is_known(name))
 }
 
 #[cfg(test)]
