@@ -26,6 +26,7 @@ pub mod names;
 mod owners;
 pub mod placement;
 pub mod plan;
+mod priorities;
 pub mod quotas;
 pub mod recovery;
 mod replicas;

@@ -1,19 +1,22 @@
 //! Queues: the state of every record of a partition, for each share group.
 //!
-//! Owns: [`Board`], the queues of one partition; their records in the side log; their dead letters.
+//! Owns: [`Board`], the queues of one partition; their records in the side log; their dead letters; their priorities.
 //! Never: knows the metadata image, the members of a group, or who leads; the shard passes in a [`Context`].
 //! Invariants: Q1, one member at most holds a record. Q2, an acceptance is durable before it is answered. Q3, a record
 //! leaves a queue accepted, dead-lettered, or by a rule that has a counter. Q6, memory does not grow with the backlog.
 //! Source: docs/design/queues.md#states, ADR-0051; KIP-932, KIP-1191.
 
 mod board;
+mod chart;
 mod commands;
 mod hand_out;
+mod lanes;
 mod letters;
 mod load;
 pub mod records;
 mod source;
 mod state;
+mod turns;
 mod waiters;
 mod window;
 
@@ -29,6 +32,7 @@ use model::prng::Prng;
 use model::time::Now;
 
 pub use board::{Board, Write};
+pub use chart::Chart;
 pub use load::{Load, LoadStep};
 pub use source::Source;
 
@@ -55,6 +59,8 @@ pub struct Settings {
     pub ttl_ms: Option<i64>,
     /// The topic's `rapidmq.headers.enable`.
     pub obeys_headers: bool,
+    /// The topic's `rapidmq.priority.weights`, from level 0 on.
+    pub weights: Vec<u32>,
     /// How long a hand-out waits for the disk, ms.
     pub taker_ms: u64,
     /// Where dead letters go, if the group has a topic for them.
@@ -111,6 +117,8 @@ pub struct Context<'a> {
     pub now: Now,
     /// The partition's records.
     pub source: Source<'a>,
+    /// Their priorities.
+    pub chart: &'a mut Chart,
     /// The settings of a group. They are asked for again when `edition` changes.
     pub settings: &'a dyn Fn(&str) -> Settings,
     /// The index of the metadata image.

@@ -8,6 +8,7 @@
 use model::batch::{BatchBuilder, BatchInfo, NewRecord, Records};
 use model::filter::{Candidate, Filter, Verdict};
 use model::ids::PartitionId;
+use model::priority::{Scheme, check_header, parse_weights};
 use serde_json::Value;
 
 /// Reads the first line as a filter, and the rest as key, value and header of a record.
@@ -41,6 +42,7 @@ fn check(text: &str, candidate: &Candidate<'_>) {
         Ok(_) => {}
         Err(error) => assert!(error.place <= text.chars().count() + 1),
     }
+    check_priorities(text, candidate);
     let searched = Filter::parse_search(text).map(|filter| filter.judge(candidate));
     std::hint::black_box(searched).ok();
     let value = candidate.record.value.unwrap_or_default();
@@ -51,4 +53,13 @@ fn check(text: &str, candidate: &Candidate<'_>) {
         };
         assert_ne!(judge(question), Ok(Verdict::NoMatch), "{question}");
     }
+}
+
+/// The same text as rules and as weights of priorities.
+fn check_priorities(text: &str, candidate: &Candidate<'_>) {
+    for rules in [text, &format!("7: {text}")] {
+        assert!(Scheme::parse(3, rules).map_or(0, |scheme| scheme.level_of(candidate).0) < 3);
+    }
+    assert!(!parse_weights(text, 3).is_ok_and(|weights| weights.contains(&0)));
+    std::hint::black_box(check_header(candidate.record.headers, ("t", 3))).ok();
 }

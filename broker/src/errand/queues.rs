@@ -28,7 +28,7 @@ structs! {
     Settlement { first, last, deliveries, verdict }
     QueueView {
         group, start, end, leader_epoch, lag, ready, locked, backing_off, dead_letters_waiting, damaged, holders, waiters,
-        counters, hindrance, finished
+        counters, hindrance, finished, ready_by_level
     }
     QueueCounters { accepted, released, rejected, exhausted, expired, dead_lettered, retention_lost, skipped, requeued }
 }

@@ -12,8 +12,11 @@ use std::sync::Arc;
 
 use api::queue::{QueueCounters, QueueError};
 use api::{Origin, QueueReply};
+use bytes::Bytes;
+use model::limits::priority::EDITIONS_MAX;
 use model::meter::table::ShardMeters;
 use model::offset::Offset;
+use model::priority::Scheme;
 use model::time::{Instant, Now};
 
 use super::records::{self, Replay};
@@ -48,6 +51,8 @@ pub struct Board {
     timers: BTreeSet<(Instant, Arc<str>)>,
     /// The tombstones of deleted queues, which no write holds yet.
     graves: Vec<Vec<Record>>,
+    /// Whether the editions of levels and rules have a change that no write holds.
+    has_new_editions: bool,
     /// Answers in the order of their writes.
     pub(super) answers: VecDeque<Answer>,
     /// The number of the last write that was taken.
@@ -70,6 +75,7 @@ pub struct Write {
     pub records: Vec<Vec<Record>>,
     groups: BTreeSet<Arc<str>>,
     graves: usize,
+    has_editions: bool,
 }
 
 #[derive(Debug)]
@@ -92,22 +98,60 @@ pub(super) struct Shown {
 impl Board {
     /// The queues of a side log. All locks are void.
     #[must_use]
-    pub fn open(cx: &Context<'_>, replay: Replay) -> Self {
-        let mut board = Self::default();
+    pub fn open(cx: &mut Context<'_>, replay: Replay) -> Self {
+        let mut board = Self {
+            has_new_editions: cx.chart.open(replay.editions, cx.source.visible.log_end),
+            ..Self::default()
+        };
         for (group, (stored, slots)) in replay.groups {
             let Some(mut stored) = stored else { continue };
-            let is_cut = stored.window.cut(cx.source.end_of(stored.epoch));
+            let is_cut = stored.window.cut(cx.source.end_of(stored.epoch))
+                | stored
+                    .lanes
+                    .as_mut()
+                    .is_some_and(|lanes| lanes.cut(cx.source.end_of(stored.epoch)));
             debug_assert_eq!(
                 stored.window.sums().locked,
                 0,
                 "no lock outlives a leadership"
             );
-            let mut queue = Queue::new(cx, Arc::clone(&group), stored.window, stored.counters);
+            let mut queue = Queue::new(
+                cx,
+                Arc::clone(&group),
+                (stored.window, stored.lanes),
+                stored.counters,
+            );
             (queue.ledger.slots, queue.ledger.needs_snapshot) = (slots, is_cut);
             board.touched.insert(Arc::clone(&group));
             board.queues.insert(group, queue);
         }
         board
+    }
+
+    /// Makes the topic's levels and rules hold for all later records; `true` if they are new.
+    pub fn adopt(&mut self, cx: &mut Context<'_>, scheme: Scheme) -> bool {
+        let was_postponed = cx.chart.postponed.take().is_some();
+        if cx.chart.is_current(&scheme) {
+            return false;
+        }
+        // Until the first queue comes, no record has had a level.
+        let from = match self.queues.is_empty() && !cx.chart.is_used() {
+            true => Offset::ZERO,
+            false => cx.source.visible.log_end,
+        };
+        debug_assert!(
+            self.queues
+                .values()
+                .all(|queue| queue.window.frontier() <= from),
+            "no queue has touched a later record"
+        );
+        let needed = self.needs().unfinished.unwrap_or(Offset::MAX);
+        let is_adopted = cx.chart.adopt(scheme, from, needed);
+        self.has_new_editions |= is_adopted;
+        if is_adopted || !was_postponed {
+            self.touched.extend(self.queues.keys().cloned());
+        }
+        true
     }
 
     /// Whether a queue waits for anything. The others need not hear of new metadata.
@@ -128,11 +172,16 @@ impl Board {
             cx.source.visible.log_start,
             cx.source.visible.high_watermark,
         );
+        if let Some(scheme) = cx.chart.postponed.clone() {
+            self.adopt(cx, scheme);
+        }
         if self.seen != seen && !self.queues.is_empty() {
             self.recount_at.get_or_insert(after_ms(cx.now, RECOUNT_MS));
         }
         if self.recount_at.take_if(|at| *at <= now).is_some() {
             self.seen = seen;
+            let starts = self.queues.values().map(Queue::start);
+            cx.chart.forget_below(starts.min().unwrap_or(Offset::MAX));
             self.touched.extend(self.queues.keys().cloned());
         }
         let due = self.timers.iter().take_while(|(at, _)| *at <= now);
@@ -190,6 +239,14 @@ impl Board {
             std::mem::take(&mut self.graves),
         );
         let (graves, epoch) = (records.len(), cx.source.epoch());
+        // They come before the queues that have counted by them, and behind those that are gone.
+        let has_editions = std::mem::take(&mut self.has_new_editions);
+        records.extend(has_editions.then(|| {
+            vec![Record {
+                key: Bytes::from_static(records::EDITIONS_KEY),
+                value: Some(records::editions(&cx.chart.editions)),
+            }]
+        }));
         for group in &groups {
             let Some(queue) = self.queues.get_mut(group) else {
                 model::invariant!("a deleted queue has no changes");
@@ -202,6 +259,7 @@ impl Board {
             records,
             groups,
             graves,
+            has_editions,
         })
     }
 
@@ -223,7 +281,7 @@ impl Board {
         assert_eq!(write.number, self.written, "a refusal is reported at once");
         debug_assert!(!self.is_dirty(), "nothing has changed since");
         write.records.truncate(write.graves);
-        self.graves = write.records;
+        (self.graves, self.has_new_editions) = (write.records, write.has_editions);
         for group in &write.groups {
             if let Some(queue) = self.queues.get_mut(group) {
                 queue.ledger.needs_snapshot = true;
@@ -264,7 +322,7 @@ impl Board {
                 .values()
                 .map(|queue| queue.needed(self.committed))
                 .min(),
-            unfinished_in_memory: self.queues.values().map(|queue| queue.window.start()).min(),
+            unfinished_in_memory: self.queues.values().map(Queue::start).min(),
             dead_letter: letters.map(|(span, _)| span.start).min(),
         }
     }
@@ -359,7 +417,7 @@ impl Board {
     }
 
     fn is_dirty(&self) -> bool {
-        !self.dirty.is_empty() || !self.graves.is_empty()
+        !self.dirty.is_empty() || !self.graves.is_empty() || self.has_new_editions
     }
 
     fn serve_queue(&mut self, cx: &mut Context<'_>, group: Arc<str>) {
@@ -368,12 +426,12 @@ impl Board {
         };
         queue.ledger.next_write = self.written + 1;
         queue.catch_up(cx);
-        let later = queue.serve_takers(cx, self.committed);
+        let taking = queue.serve_takers(cx, self.committed);
+        let sorting = queue.sort_and_count(cx);
         queue.send_letters(cx, self.committed);
         queue.wake(cx);
         queue.show(cx);
-        let timer = queue.window.next_due().map(|(due, ..)| due);
-        let due = [timer, queue.waiters.due(), queue.mail.retry_at]
+        let due = [queue.next_due(), queue.waiters.due(), queue.mail.retry_at]
             .into_iter()
             .flatten()
             .min();
@@ -387,8 +445,8 @@ impl Board {
         self.dirty
             .extend(queue.ledger.is_dirty().then(|| Arc::clone(&group)));
         self.touched
-            .extend((later == Some(Later::Turn)).then(|| Arc::clone(&group)));
-        match queue.waiters.count() > 0 || queue.window.sums().leaving > 0 {
+            .extend((taking.max(sorting) == Some(Later::Turn)).then(|| Arc::clone(&group)));
+        match queue.waiters.count() > 0 || queue.window.sums().leaving > 0 || sorting.is_some() {
             true => self.watching.insert(group),
             false => self.watching.remove(&group),
         };
@@ -398,7 +456,7 @@ impl Board {
 impl Queue {
     /// Why the queue is held up, and the fix.
     pub(super) fn hindrance(&self, cx: &Context<'_>) -> Option<String> {
-        let (group, sums) = (&self.group, self.window.sums());
+        let (group, damaged) = (&self.group, self.damaged());
         let place = || format!("{}/{}", cx.source.name, cx.source.tp.partition);
         if let Some(trouble) = &self.mail.trouble {
             Some(format!(
@@ -411,19 +469,23 @@ impl Queue {
                 place(),
                 self.window.start()
             ))
+        } else if cx.chart.postponed.is_some() && self.start() < cx.chart.editions.get(1)?.0 {
+            Some(format!(
+                "the new priorities of {} do not hold yet: queue {group} has unfinished records from {EDITIONS_MAX} changes ago, at offset {}; fix: let its workers finish them, or move its start",
+                place(),
+                self.start()
+            ))
         } else {
-            (sums.damaged > 0).then(|| {
-                format!("queue {group} cannot read {} records of {}, and tries again later; fix: `rapidmq check` names the damage", sums.damaged, place())
+            (damaged > 0).then(|| {
+                format!("queue {group} cannot read {} records of {}, and tries again later; fix: `rapidmq check` names the damage", damaged, place())
             })
         }
     }
 
     fn show(&mut self, cx: &mut Context<'_>) {
         let (sums, hindrance) = (self.window.sums(), self.hindrance(cx));
-        let ready = self
-            .window
-            .ready_below(cx.source.visible.upto(self.settings.isolation));
-        let runs = self.window.run_count() as u64;
+        let end = cx.source.visible.upto(self.settings.isolation);
+        let (ready, runs) = (self.ready_below((end, end)), self.run_count() as u64);
         let gauges = [
             runs,
             1,

@@ -11,13 +11,14 @@ use std::sync::Arc;
 use api::error::PartitionError;
 use api::queue::{QueueCounters, QueueError, QueueView, Requeued, Settle, Strictness, Verdict};
 use api::{Origin, QueueCommand, QueueReply};
+use model::limits::priority::LEVELS_MAX;
 use model::limits::queue::{
     LOCK_MS_MAX, NAME_BYTES_MAX, QUEUES_MAX, RANGES_MAX, RUNS_MAX, WAITERS_MAX,
 };
 use model::offset::Offset;
 
 use super::source::Later;
-use super::state::Queue;
+use super::state::{Queue, joined};
 use super::window::{Phase, Window, last_of};
 use super::{Board, Context};
 
@@ -99,8 +100,8 @@ impl Board {
         }
     }
 
-    /// Carries out a command that has passed [`Self::check`]. It is given back while the start of its new queue is looked up,
-    /// with `true` if no event of the store will announce the result.
+    /// Carries out a command that has passed [`Self::check`]. It is given back while the start of its new queue or the levels of
+    /// its records are looked up, with `true` if no event of the store will announce the result.
     pub fn handle(
         &mut self,
         cx: &mut Context<'_>,
@@ -152,7 +153,8 @@ impl Board {
                 return keep_letters(cx, queue);
             }
             None if Self::is_created_by(command) => (cx.settings)(group),
-            Some(_) | None => return Ok(()),
+            Some(_) => return look_up_levels(cx, command),
+            None => return Ok(()),
         };
         if self.queues.len() >= QUEUES_MAX {
             let what = format!(
@@ -184,14 +186,14 @@ impl Board {
         let queue = Queue::new(
             cx,
             Arc::clone(group),
-            Window::new(start),
+            (Window::new(start), None),
             QueueCounters::default(),
         );
         let replaced = self.queues.insert(Arc::clone(group), queue);
         assert!(replaced.is_none(), "a group has one queue on a partition");
-        self.touch(cx, group)
-            .into_iter()
-            .for_each(|queue| queue.restart_at(start));
+        if let Some(queue) = self.touch(cx, group) {
+            queue.restart_at(cx, start);
+        }
     }
 
     fn carry_out(&mut self, cx: &mut Context<'_>, origin: Origin, command: QueueCommand) {
@@ -259,11 +261,12 @@ impl Queue {
                 return Some(QueueReply::Settled(self.settle(cx, &settle)));
             }
             QueueCommand::Describe(_) => {
+                self.sort_and_count(cx);
                 return Some(QueueReply::Described(Ok(Some(Box::new(self.describe(cx))))));
             }
             QueueCommand::SetStart { start, .. } => {
                 let start = within_log(cx, start);
-                self.restart_at(start);
+                self.restart_at(cx, start);
                 return Some(QueueReply::Started(Ok(start)));
             }
             QueueCommand::Requeue { offsets, .. } => {
@@ -281,7 +284,7 @@ impl Queue {
 
     fn requeue_all(
         &mut self,
-        cx: &Context<'_>,
+        cx: &mut Context<'_>,
         offsets: &[Offset],
     ) -> Result<Vec<Requeued>, QueueError> {
         let scattered = offsets.chunk_by(|a, b| a.get().checked_add(1) == Some(b.get()));
@@ -301,7 +304,7 @@ impl Queue {
         let scattered = ranges.chunk_by(|a, b| a.1.get().checked_add(1) == Some(b.0.get()));
         self.check_room(
             scattered
-                .filter(|run| run.iter().all(|(first, _)| *first > self.window.start()))
+                .filter(|run| run.iter().all(|(first, _)| *first > self.start()))
                 .count(),
         )?;
         let end = cx.source.visible.high_watermark;
@@ -314,7 +317,7 @@ impl Queue {
     /// Each range of an operator can add two runs.
     fn check_room(&self, ranges: usize) -> Result<(), QueueError> {
         debug_assert!(ranges <= RANGES_MAX, "the command was checked");
-        if ranges > 0 && self.window.run_count() + 2 * ranges > RUNS_MAX {
+        if ranges > 0 && self.run_count() + 2 * ranges > RUNS_MAX {
             let what = format!(
                 "queue {} would have more than {RUNS_MAX} scattered ranges; fix: name fewer, and let the workers finish them first",
                 self.group
@@ -325,16 +328,35 @@ impl Queue {
     }
 
     fn describe(&self, cx: &Context<'_>) -> QueueView {
-        let runs = self
-            .window
-            .runs_in(self.window.start()..self.window.frontier());
-        let finished = runs.filter(|(_, state)| state.phase == Phase::Finished);
+        let all = Offset::ZERO..Offset::MAX;
+        let runs = self.window.runs_in(all.clone());
+        let mut open: Vec<_> = runs
+            .filter_map(|(span, state)| (state.phase != Phase::Finished).then_some(span))
+            .collect();
+        open.extend(self.lanes.iter().flat_map(|lanes| lanes.open_in(&all)));
+        let open = joined(open);
+        let between = open.iter().zip(open.iter().skip(1));
         QueueView {
-            finished: finished
-                .map(|(span, _)| (span.start, last_of(&span)))
+            finished: between
+                .map(|(before, after)| (before.end, last_of(&(before.end..after.start))))
                 .collect(),
             ..self.view(cx)
         }
+    }
+
+    fn ready_by_level(&self, cx: &Context<'_>, end: Offset) -> Vec<u64> {
+        let levels = (0..).take(self.lanes.as_ref().map_or(0, |_| LEVELS_MAX));
+        let mut ready: Vec<_> = levels
+            .map(|level| self.ready_of(level, (end, end), u64::MAX))
+            .collect();
+        let used = ready
+            .iter()
+            .rposition(|count| *count > 0)
+            .map_or(0, |level| level + 1);
+        let shown = used.max(cx.chart.levels_at(Offset::MAX).0.into());
+        debug_assert!(shown <= LEVELS_MAX, "the config was checked");
+        ready.truncate(if shown > 1 { shown } else { 0 });
+        ready
     }
 
     fn view(&self, cx: &Context<'_>) -> QueueView {
@@ -351,15 +373,16 @@ impl Queue {
         );
         QueueView {
             group: self.group.to_string(),
-            start: window.start(),
+            start: self.start(),
             end,
             leader_epoch: cx.source.visible.leader_epoch,
-            lag: window.lag(end),
-            ready: window.ready_below(end),
+            lag: self.lag(end),
+            ready: self.ready_below((end, end)),
+            ready_by_level: self.ready_by_level(cx, end),
             locked: sums.locked,
             backing_off: sums.resting,
             dead_letters_waiting: sums.leaving,
-            damaged: sums.damaged,
+            damaged: self.damaged(),
             holders: u32::try_from(holders.len()).unwrap_or(u32::MAX),
             waiters: u32::try_from(self.waiters.count()).unwrap_or(u32::MAX),
             counters: self.counters,
@@ -384,6 +407,16 @@ fn without_queue(command: &QueueCommand) -> Option<QueueReply> {
         QueueCommand::Describe(_) => Some(QueueReply::Described(Ok(None))),
         other => other.refused(QueueError::UnknownQueue),
     }
+}
+
+/// A record that is put back needs its level.
+fn look_up_levels(cx: &mut Context<'_>, command: &QueueCommand) -> Result<(), Stop> {
+    let QueueCommand::Requeue { offsets, .. } = command else {
+        return Ok(());
+    };
+    cx.chart
+        .look_up((cx.now, &mut cx.source), offsets)
+        .map_err(Stop::Later)
 }
 
 /// A dead letter that fails in turn would come back to the same queue for ever.

@@ -2,20 +2,23 @@
 //!
 //! Owns: fairness, the size of a hand-out, and the passing of gaps, expired records and damage.
 //! Never: waits, or locks an offset whose record is not in the answer.
-//! Invariants: the oldest ready record goes first; the bound on locks is never passed; one call reads a bounded amount.
-//! Source: docs/design/queues.md#handing-out; KIP-1206.
+//! Invariants: a hand-out has one level, whose oldest ready record goes first; the bound on locks is never passed; one call
+//! reads a bounded amount.
+//! Source: docs/design/queues.md#handing-out, docs/design/priorities.md#turns; KIP-1206.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use api::Caller;
 use api::queue::{Acquire, AcquireMode, Acquired, AcquiredRange};
 use bytes::Bytes;
 use model::batch::{BatchInfo, Record, Retained, Stage, retain, stamp_stage};
+use model::limits::priority::{LEVELS_MAX, SEARCH_BYTES_MAX};
 use model::limits::queue::HAND_OUT_BYTES_MAX;
 use model::offset::Offset;
 
 use super::Context;
-use super::source::{Fate, Later, Read};
+use super::source::{Fate, Later, Read, UNAVAILABLE_OFFSETS};
 use super::state::{Queue, after_ms};
 use super::window::{Lock, Phase, Reason, Span, State, last_of, length};
 
@@ -33,16 +36,17 @@ const UNPACKED_BYTES_MAX: usize = 16 << 20;
 const CUT_BYTES_MIN: usize = 64 << 10;
 /// The pause before an unreadable range is tried again, ms.
 const DAMAGE_PAUSE_MS: u64 = 10_000;
-/// Offsets that are set aside at once where the extent of the trouble is unknown. Single ones would fill the window.
-const UNAVAILABLE_OFFSETS: u64 = 65_536;
 
 /// A hand-out in the making.
 struct Hand<'a> {
     acquire: &'a Acquire,
     lock: Arc<Lock>,
+    level: u8,
     /// Records that the member should get.
     wanted: u64,
     taken: u64,
+    /// Bytes that were read for it.
+    read: usize,
     /// Bytes that were decompressed for it.
     unpacked: usize,
     is_closed: bool,
@@ -58,7 +62,10 @@ impl Queue {
         acquire: &Acquire,
     ) -> Result<Acquired, Later> {
         let mut hand = self.open_hand(cx, caller, acquire);
-        let later = self.fill(cx, &mut hand).err();
+        let later = match self.lanes {
+            None => self.fill(cx, &mut hand).err(),
+            Some(_) => self.fill_by_level(cx, &mut hand),
+        };
         let Hand {
             acquired, taken, ..
         } = hand;
@@ -79,8 +86,7 @@ impl Queue {
         debug_assert!(acquire.records_max > 0, "the command was checked");
         let ms = acquire.lock_ms.unwrap_or(self.settings.lock_ms);
         let share = self
-            .window
-            .ready_below(self.reach(cx))
+            .ready_below(self.reaches(cx))
             .div_ceil(self.waiters.rivals() + 1);
         Hand {
             acquire,
@@ -91,8 +97,10 @@ impl Queue {
                 member: Arc::clone(&acquire.member),
                 client: Arc::clone(&acquire.client),
             }),
+            level: 0,
             wanted: share.min(acquire.records_max.into()),
             taken: 0,
+            read: 0,
             unpacked: 0,
             is_closed: false,
             acquired: Acquired {
@@ -102,29 +110,74 @@ impl Queue {
         }
     }
 
+    /// Fills a hand from the level whose turn it is. A client works in the order of offsets, so a second level would overtake
+    /// the first. A search that has gone on for long does not keep the workers idle.
+    fn fill_by_level(&mut self, cx: &mut Context<'_>, hand: &mut Hand<'_>) -> Option<Later> {
+        let mut later = self.sort(cx).err();
+        let (turns, behind_bytes) = self
+            .lanes
+            .as_ref()
+            .map(|lanes| (lanes.turns, lanes.behind_bytes))?;
+        if later.is_some() && behind_bytes < SEARCH_BYTES_MAX {
+            return later;
+        }
+        let (reaches, workers) = (self.reaches(cx), self.waiters.rivals() + 1);
+        let most = u64::from(hand.acquire.records_max);
+        let levels = (0..).take(LEVELS_MAX);
+        let mut busy: Vec<u8> = levels
+            .filter(|level| self.ready_of(*level, reaches, 1) > 0)
+            .collect();
+        while let Some((level, next)) = turns.next(&busy, &self.settings.weights) {
+            let share = self
+                .ready_of(level, reaches, most * workers)
+                .div_ceil(workers);
+            (hand.level, hand.wanted, hand.read) = (level, share.min(most), 0);
+            let unpacked = hand.unpacked;
+            let stop = self.fill(cx, hand).err();
+            self.tidy_lanes();
+            let is_searching = stop.is_some() && hand.taken == 0;
+            let sought = self.lane_mut(level).map_or(0, |lane| {
+                let sought = lane.sought_bytes + hand.read + hand.unpacked - unpacked;
+                lane.sought_bytes = if is_searching { sought } else { 0 };
+                lane.sought_bytes
+            });
+            if hand.taken > 0 {
+                self.lanes.as_mut()?.turns = next;
+                return None;
+            }
+            later = later.max(stop);
+            if is_searching && sought < SEARCH_BYTES_MAX {
+                break;
+            }
+            debug_assert!(busy.contains(&level), "each level is tried once");
+            busy.retain(|other| *other != level);
+            // A search must leave something for the levels below it to decompress.
+            hand.unpacked = 0;
+        }
+        later
+    }
+
     fn fill(&mut self, cx: &mut Context<'_>, hand: &mut Hand<'_>) -> Result<(), Later> {
-        let (mut next, mut read, mut step) = (cx.source.visible.log_start, 0, FIRST_READ_BYTES);
+        let (mut next, mut step) = (cx.source.visible.log_start, FIRST_READ_BYTES);
         for _ in 0..READS_MAX {
-            let Some((ready, _)) = self
-                .window
-                .next_ready(next..self.reach(cx))
-                .filter(|_| self.wants_more(hand))
-            else {
+            let Some(ready) = self.next_wanted(cx, hand, next) else {
                 return Ok(());
             };
-            if read > hand.acquired.bytes + PASSED_BYTES_MAX {
+            if hand.read > hand.acquired.bytes + PASSED_BYTES_MAX {
                 break;
             }
             next = ready.start;
             match cx.source.read(cx.now, next, step) {
                 Read::Pending => return Err(Later::Event),
-                Read::Damaged(end) => next = self.set_aside(cx, next..end.min(ready.end)),
+                Read::Damaged(end) => {
+                    next = self.set_aside(cx, hand.level, next..end.min(ready.end))
+                }
                 Read::Unavailable => {
                     let end = next.checked_add(UNAVAILABLE_OFFSETS).unwrap_or(ready.end);
-                    next = self.set_aside(cx, next..end.min(ready.end));
+                    next = self.set_aside(cx, hand.level, next..end.min(ready.end));
                 }
                 Read::Batches(batches) => {
-                    read += batches.iter().map(|(_, batch)| batch.len()).sum::<usize>();
+                    hand.read += batches.iter().map(|(_, batch)| batch.len()).sum::<usize>();
                     next = batches.into_iter().try_fold(next, |from, batch| {
                         let has_time = hand.unpacked < UNPACKED_BYTES_MAX;
                         has_time
@@ -139,6 +192,29 @@ impl Queue {
         Err(Later::Turn)
     }
 
+    /// The first offsets from `from` on that may have a record for a hand: in the window, or in the lane of its level.
+    fn next_wanted(&mut self, cx: &Context<'_>, hand: &Hand<'_>, from: Offset) -> Option<Span> {
+        if !self.wants_more(hand) {
+            return None;
+        }
+        let (level, (reach, lane_reach)) = (hand.level, self.sorted_reaches(cx));
+        let touched = self
+            .window
+            .next_ready(level, from..reach)
+            .map(|(span, _)| span);
+        let lane = self.lane_mut(level);
+        let fresh = lane.and_then(|lane| lane.next_possible(cx.chart, level, from..lane_reach));
+        touched
+            .into_iter()
+            .chain(fresh)
+            .min_by_key(|span| span.start)
+    }
+
+    fn sorted_reaches(&self, cx: &Context<'_>) -> (Offset, Offset) {
+        let (reach, lane_reach) = self.reaches(cx);
+        (reach.min(self.sorted()), lane_reach.min(self.sorted()))
+    }
+
     fn wants_more(&self, hand: &Hand<'_>) -> bool {
         !hand.is_closed && hand.taken < hand.wanted && self.room() > 0
     }
@@ -151,8 +227,16 @@ impl Queue {
         from: Offset,
         (info, batch): (BatchInfo, Bytes),
     ) -> Offset {
-        let (reach, end) = (self.reach(cx), info.end_offset());
-        if !self.wants_more(hand) || self.window.next_ready(from..end.min(reach)).is_none() {
+        let (level, end, (reach, lane_reach)) =
+            (hand.level, info.end_offset(), self.sorted_reaches(cx));
+        let in_lane = from..end.min(lane_reach);
+        let has_touched = self
+            .window
+            .next_ready(level, from..end.min(reach))
+            .is_some();
+        let lane = self.lane(level);
+        let lane = lane.filter(|lane| lane.window.next_ready(0, in_lane.clone()).is_some());
+        if !self.wants_more(hand) || !has_touched && lane.is_none() {
             return end;
         }
         let bytes_max = HAND_OUT_BYTES_MAX.min(hand.acquire.bytes_max as usize);
@@ -160,29 +244,35 @@ impl Queue {
             hand.is_closed = true;
             return end;
         }
-        let before = hand.taken;
-        let fates = cx
-            .source
-            .fates(cx.now, (&info, &batch), &self.settings, &mut hand.unpacked);
-        for (span, fate) in [(from..info.base_offset, Fate::Gap)]
-            .into_iter()
-            .chain(fates)
-        {
-            let mut rest = span.start.max(from)..span.end.min(reach);
-            while let Some((span, state)) = self
-                .window
-                .next_ready(rest.clone())
-                .filter(|_| !hand.is_closed)
-            {
-                rest.start = span.end;
-                match fate {
-                    Fate::Gap => self.change(span, State::FINISHED),
-                    Fate::Expired if !state.is_revived => {
-                        self.give_up(cx.now, (span, &state), Reason::Expired, None)
-                    }
-                    Fate::Expired | Fate::Live => self.take(hand, span, &state),
-                }
+        let (before, has_fresh, mut fresh) = (hand.taken, lane.is_some(), VecDeque::new());
+        if let Some(lane) = lane {
+            let within = (cx.source.tp.partition, in_lane.clone());
+            let sorted = cx
+                .chart
+                .levels_in((&info, &batch), within, &mut hand.unpacked);
+            for (span, _) in sorted.into_iter().filter(|(_, other)| *other == level) {
+                let runs = lane.window.runs_in(span);
+                fresh.extend(
+                    runs.filter_map(|(span, state)| (state.phase == Phase::Ready).then_some(span)),
+                );
             }
+        }
+        if has_touched || !fresh.is_empty() {
+            let fates =
+                cx.source
+                    .fates(cx.now, (&info, &batch), &self.settings, &mut hand.unpacked);
+            for (span, fate) in [(from..info.base_offset, Fate::Gap)]
+                .into_iter()
+                .chain(fates)
+            {
+                let span = span.start.max(from)..span.end;
+                self.deal(cx, hand, (span, fate), (reach, &mut fresh));
+            }
+        }
+        if let Some(lane) = self.lane_mut(level).filter(|_| has_fresh) {
+            let passed = from..fresh.front().map_or(in_lane.end, |next| next.start);
+            lane.put_ready(passed, &State::FINISHED);
+            self.tidy_lanes();
         }
         if hand.taken > before {
             let (taken, mut scratch) = (hand.taken - before, Vec::new());
@@ -194,8 +284,60 @@ impl Queue {
         end
     }
 
-    /// Locks the beginning of a ready span.
-    fn take(&mut self, hand: &mut Hand<'_>, span: Span, state: &State) {
+    /// Deals with some offsets of one fate, in order: the window's ready ones below `reach`, and the `fresh` records of the lane.
+    fn deal(
+        &mut self,
+        cx: &Context<'_>,
+        hand: &mut Hand<'_>,
+        (mut rest, fate): (Span, Fate),
+        (reach, fresh): (Offset, &mut VecDeque<Span>),
+    ) {
+        while !hand.is_closed {
+            let touched = self
+                .window
+                .next_ready(hand.level, rest.start..rest.end.min(reach));
+            let first = touched.as_ref().map_or(rest.end, |(span, _)| span.start);
+            let own = fresh.front_mut().filter(|own| own.start < first);
+            let (span, state) = match (&own, touched) {
+                (Some(own), _) => {
+                    let span = own.start..own.end.min(rest.end);
+                    debug_assert!(
+                        self.window
+                            .runs_in(span.clone())
+                            .all(|(_, state)| state.phase == Phase::Finished),
+                        "a record is in one state (Q1)"
+                    );
+                    // A write that has the lane without these records must have them in the window.
+                    self.ledger.note(&self.window, &span);
+                    (
+                        span,
+                        State {
+                            level: hand.level,
+                            ..State::UNTOUCHED
+                        },
+                    )
+                }
+                (None, Some(touched)) => touched,
+                (None, None) => return,
+            };
+            rest.start = span.end;
+            match fate {
+                Fate::Gap => self.change(span.clone(), State::FINISHED),
+                Fate::Expired if !state.is_revived => {
+                    self.give_up(cx.now, (span.clone(), &state), Reason::Expired, None)
+                }
+                Fate::Expired | Fate::Live => rest.start = self.take(hand, span.clone(), &state),
+            }
+            if let Some((own, lane)) = own.zip(self.lane_mut(hand.level)) {
+                lane.count_out(&(span.start..rest.start));
+                own.start = rest.start;
+                fresh.pop_front_if(|own| own.is_empty());
+            }
+        }
+    }
+
+    /// Locks the beginning of a ready span, and returns the end of what it has locked.
+    fn take(&mut self, hand: &mut Hand<'_>, span: Span, state: &State) -> Offset {
         debug_assert_eq!(
             state.phase,
             Phase::Ready,
@@ -211,7 +353,7 @@ impl Queue {
         let count = most.min(length(&span)).min(self.room());
         hand.is_closed = company.is_some() || count < length(&span);
         if count == 0 {
-            return;
+            return span.start;
         }
         let span = span.start..Offset::new(span.start.get() + count);
         let (first, last, deliveries) = (
@@ -237,6 +379,7 @@ impl Queue {
                 deliveries,
             }),
         }
+        last.next()
     }
 
     /// How many of `count` records travel together, if they have used half of their deliveries. One poisonous record must
@@ -254,9 +397,13 @@ impl Queue {
     }
 
     /// Passes unreadable offsets by for a while, and returns their end.
-    fn set_aside(&mut self, cx: &Context<'_>, span: Span) -> Offset {
+    fn set_aside(&mut self, cx: &Context<'_>, level: u8, span: Span) -> Offset {
         debug_assert!(!span.is_empty(), "damage has an extent");
         let (end, phase) = (span.end, Phase::Damaged(after_ms(cx.now, DAMAGE_PAUSE_MS)));
+        if let Some(lane) = self.lane_mut(level) {
+            lane.put_ready(span.clone(), &State::UNTOUCHED.with(phase.clone()));
+            lane.doubt();
+        }
         for (span, state) in self
             .window
             .select(span, |state| state.phase == Phase::Ready)

@@ -1,6 +1,6 @@
 //! The records of queues in the side log.
 //!
-//! Owns: their keys and values, and the rebuilding of windows from them.
+//! Owns: their keys and values, and the rebuilding of windows, lanes and editions from them.
 //! Never: writes a lock: a locked record is stored as it was before its delivery.
 //! Invariants: slot 0 holds a snapshot, and each later slot one update after it. So compaction keeps the newest snapshot with
 //! all its updates, and older updates only before it. Decoding never panics, and allocates in proportion to its input.
@@ -15,19 +15,27 @@ use std::time::Duration;
 
 use api::queue::QueueCounters;
 use bytes::Bytes;
+use model::limits::priority::{EDITIONS_MAX, LEVELS_MAX, RULES_BYTES_MAX};
 use model::limits::queue::{NAME_BYTES_MAX, WHY_BYTES_MAX};
 use model::offset::{LeaderEpoch, Offset};
+use model::priority::Scheme;
 use model::time::Now;
 use model::wire::{DecodeError, Reader, Writer};
 
+use super::chart::Edition;
+use super::lanes::{Lane, Lanes};
 use super::window::{Letter, Phase, Reason, Span, State, Window};
 
 /// The first byte of a queue's key. Records of other kinds are left to their owners.
 const KIND: u8 = 1;
 /// The first byte of a value.
 const VERSION: u8 = 1;
-/// The only priority level so far.
+/// The same for a queue with lanes. Its runs have levels.
+const VERSION_WITH_LANES: u8 = 2;
+/// A byte of the key that is always 0: one record holds all levels, so that they change together.
 const LEVEL: u8 = 0;
+/// The key of the partition's editions of levels and rules.
+pub(super) const EDITIONS_KEY: &[u8] = &[2];
 /// Bytes of the shortest run.
 const RUN_BYTES_MIN: usize = 20;
 
@@ -42,6 +50,7 @@ pub(super) struct Epoch {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Stored {
     pub(super) window: Window,
+    pub(super) lanes: Option<Box<Lanes>>,
     pub(super) counters: QueueCounters,
     /// The epoch of the newest record.
     pub(super) epoch: Epoch,
@@ -52,6 +61,7 @@ pub(super) struct Stored {
 pub struct Replay {
     /// Each group with its queue, unless that was deleted, and the highest slot that has a value.
     pub(super) groups: BTreeMap<Arc<str>, (Option<Stored>, u16)>,
+    pub(super) editions: Vec<Edition>,
 }
 
 pub(super) fn key(group: &str, slot: u16) -> Bytes {
@@ -61,19 +71,19 @@ pub(super) fn key(group: &str, slot: u16) -> Bytes {
     out.into_bytes()
 }
 
-/// The start, the counters, and the states of some runs.
+/// The start, the counters, the states of some runs, and all lanes.
 pub(super) fn value(
     now: Now,
     (epoch, start): (Epoch, Offset),
     counters: &QueueCounters,
-    runs: &[(Span, &State)],
+    (runs, lanes): (&[(Span, &State)], Option<&Lanes>),
 ) -> Bytes {
     debug_assert!(
         runs.iter().all(|(span, _)| span.start >= start),
         "only the window has runs"
     );
     let mut out = Writer::with_capacity(112 + runs.len() * RUN_BYTES_MIN);
-    out.u8(VERSION)
+    out.u8(lanes.map_or(VERSION, |_| VERSION_WITH_LANES))
         .u32(epoch.number.get())
         .u64(epoch.start.get());
     out.i64(now.wall.as_millis()).u64(start.get());
@@ -84,6 +94,21 @@ pub(super) fn value(
     out.count(runs.len());
     for (span, state) in runs {
         put_state(out.u64(span.start.get()).u64(span.end.get()), now, state);
+        if lanes.is_some() {
+            out.u8(state.level);
+        }
+    }
+    lanes.inspect(|lanes| put_lanes(&mut out, lanes));
+    out.into_bytes()
+}
+
+/// The levels and rules of a partition, each with the offset from which they hold.
+pub(super) fn editions(editions: &[Edition]) -> Bytes {
+    debug_assert!(editions.len() <= EDITIONS_MAX, "a load takes them");
+    let mut out = Writer::new();
+    out.u8(VERSION).count(editions.len());
+    for (from, scheme) in editions {
+        out.u64(from.get()).u8(scheme.levels()).text(scheme.text());
     }
     out.into_bytes()
 }
@@ -120,6 +145,9 @@ impl Replay {
     /// # Errors
     /// It is a queue's record that this build cannot read.
     pub fn apply(&mut self, now: Now, key: &[u8], value: Option<&[u8]>) -> Result<(), DecodeError> {
+        if key == EDITIONS_KEY {
+            self.editions = take_editions(value.unwrap_or_default())?;
+        }
         let Some(key) = key.strip_prefix(&[KIND]) else {
             return Ok(());
         };
@@ -174,10 +202,72 @@ fn put_state(out: &mut Writer, now: Now, state: &State) {
     }
 }
 
+fn put_lanes(out: &mut Writer, lanes: &Lanes) {
+    debug_assert!(lanes.each.len() <= LEVELS_MAX, "a load takes them");
+    out.u64(lanes.sorted.get()).count(lanes.each.len());
+    for lane in &lanes.each {
+        let open: Vec<_> = lane.open_in(Offset::ZERO..lanes.sorted).collect();
+        let doubt = lane
+            .recount
+            .map_or(0, |recount| 1 + u8::from(recount.is_loss));
+        out.u64(lane.waiting).u8(doubt).count(open.len());
+        for span in open {
+            out.u64(span.start.get()).u64(span.end.get());
+        }
+    }
+}
+
+fn take_lanes(from: &mut Reader<'_>) -> Result<Box<Lanes>, DecodeError> {
+    let mut lanes = Lanes::new(take_offset(from)?);
+    for _ in 0..from.count(13, LEVELS_MAX)? {
+        let mut lane = Lane::new(lanes.sorted);
+        lane.waiting = from.u64()?.min(lanes.sorted.get());
+        match from.u8()? {
+            0 => {}
+            doubt @ (1 | 2) => lane.doubt().is_loss = doubt == 2,
+            other => return Err(illegal("doubt of a lane", other.into())),
+        }
+        for _ in 0..from.count(16, usize::MAX)? {
+            let span = take_offset(from)?..take_offset(from)?.min(lanes.sorted);
+            lane.window.put(span, State::UNTOUCHED);
+        }
+        debug_assert!(
+            lane.window.frontier() <= lanes.sorted,
+            "a lane passes only what was sorted"
+        );
+        lanes.each.push(lane);
+    }
+    Ok(Box::new(lanes))
+}
+
+fn take_editions(bytes: &[u8]) -> Result<Vec<Edition>, DecodeError> {
+    let mut from = Reader::new(bytes, "priorities of a partition");
+    let version = from.u8()?;
+    if version != VERSION {
+        return Err(illegal(
+            "version of a partition's priorities",
+            version.into(),
+        ));
+    }
+    let mut editions: Vec<Edition> = Vec::new();
+    for _ in 0..from.count(13, EDITIONS_MAX)? {
+        let (first, levels) = (take_offset(&mut from)?, from.u8()?);
+        let scheme = Scheme::parse(levels, from.text(RULES_BYTES_MAX)?).ok();
+        let scheme = scheme.filter(|_| editions.last().is_none_or(|(last, _)| *last < first));
+        editions.push((
+            first,
+            scheme.ok_or(illegal("priorities from offset", first.get()))?,
+        ));
+    }
+    from.end()?;
+    Ok(editions)
+}
+
 fn take_value(now: Now, bytes: &[u8], window: Option<Window>) -> Result<Stored, DecodeError> {
     let mut from = Reader::new(bytes, "state of a queue");
     let version = from.u8()?;
-    if version != VERSION {
+    let has_lanes = version == VERSION_WITH_LANES;
+    if version != VERSION && !has_lanes {
         return Err(illegal("version of a queue's state", version.into()));
     }
     let epoch = Epoch {
@@ -200,11 +290,20 @@ fn take_value(now: Now, bytes: &[u8], window: Option<Window>) -> Result<Stored, 
     window.put(window.start()..start, State::FINISHED);
     for _ in 0..from.count(RUN_BYTES_MIN, usize::MAX)? {
         let span = take_offset(&mut from)?..take_offset(&mut from)?;
-        window.put(span, take_state(&mut from, now, age_ms)?);
+        let mut state = take_state(&mut from, now, age_ms)?;
+        state.level = if has_lanes { from.u8()? } else { 0 };
+        if usize::from(state.level) >= LEVELS_MAX
+            || state.phase == Phase::Finished && state.level > 0
+        {
+            return Err(illegal("priority level", state.level.into()));
+        }
+        window.put(span, state);
     }
+    let lanes = has_lanes.then(|| take_lanes(&mut from)).transpose()?;
     from.end()?;
     Ok(Stored {
         window,
+        lanes,
         counters,
         epoch,
     })
@@ -237,6 +336,7 @@ fn take_state(from: &mut Reader<'_>, now: Now, age_ms: u64) -> Result<State, Dec
         phase,
         deliveries,
         is_revived,
+        level: 0,
     })
 }
 

@@ -20,6 +20,9 @@ use super::window::Span;
 use super::{Reset, Settings};
 use crate::partition::Visible;
 
+/// Offsets that are set aside at once where the extent of the trouble is unknown. Single ones would fill the window.
+pub(super) const UNAVAILABLE_OFFSETS: u64 = 65_536;
+
 /// A partition that this shard leads.
 #[derive(Debug)]
 pub struct Source<'a> {
@@ -35,6 +38,8 @@ pub struct Source<'a> {
     pub visible: Visible,
     /// Bytes that were handed out during this call.
     pub fetched_bytes: u64,
+    /// Bytes that were looked at for their priorities during this call.
+    pub sorted_bytes: usize,
 }
 
 /// The outcome of a read.
@@ -50,8 +55,8 @@ pub(super) enum Read {
     Unavailable,
 }
 
-/// Why a call could not finish.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Why a call could not finish. Of two reasons, the greater one makes it go on sooner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Later {
     /// An event of the store or the side log will follow.
     Event,

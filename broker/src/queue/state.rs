@@ -17,6 +17,7 @@ use model::offset::Offset;
 use model::time::{Instant, Now};
 
 use super::board::Shown;
+use super::lanes::Lanes;
 use super::letters::Mail;
 use super::records::{self, Epoch};
 use super::waiters::Waiters;
@@ -28,6 +29,8 @@ use crate::coordinator::Record;
 const UPDATES_MAX: u16 = 256;
 /// Unconfirmed writes whose starts are remembered one by one.
 const STARTS_MAX: usize = 64;
+/// Changes that need no write of their own, at which they get one.
+const NOTES_MAX: usize = 1_024;
 /// Runs that a queue may have although its core has too many, so that others cannot stop it.
 const OWN_RUNS: usize = 64;
 
@@ -35,6 +38,8 @@ const OWN_RUNS: usize = 64;
 pub(super) struct Queue {
     pub(super) group: Arc<str>,
     pub(super) window: Window,
+    /// The records that were never handed out, if the partition has or had priorities.
+    pub(super) lanes: Option<Box<Lanes>>,
     pub(super) counters: QueueCounters,
     pub(super) settings: Settings,
     /// The image that the settings come from.
@@ -55,6 +60,8 @@ pub(super) struct Ledger {
     /// The highest slot that has a value.
     pub(super) slots: u16,
     pub(super) needs_snapshot: bool,
+    /// Whether a change must outlive a crash.
+    pub(super) is_due: bool,
     /// Updates since the last snapshot of this leadership; `None` before the first.
     updates: Option<u16>,
     changed: Vec<Span>,
@@ -64,7 +71,29 @@ pub(super) struct Ledger {
 
 impl Ledger {
     pub(super) fn is_dirty(&self) -> bool {
-        self.needs_snapshot || !self.changed.is_empty()
+        self.needs_snapshot || self.is_due || self.changed.len() >= NOTES_MAX
+    }
+
+    /// Notes that a span of the window is about to change. The next write holds it, but this asks for none.
+    pub(super) fn note(&mut self, window: &Window, span: &Span) {
+        let start = window.start();
+        // The finished offsets between a record that comes back and the old start become part of the window.
+        let noted = span.start..if span.start < start {
+            start.max(span.end)
+        } else {
+            span.end
+        };
+        match self.changed.last_mut() {
+            _ if self.needs_snapshot => {}
+            Some(last) if last.end == noted.start => last.end = noted.end,
+            Some(_) | None => self.changed.push(noted),
+        }
+    }
+
+    /// The start in the newest write.
+    pub(super) fn written_start(&self) -> Offset {
+        debug_assert!(!self.starts.is_empty(), "the durable start is kept");
+        self.starts.back().map_or(Offset::ZERO, |(_, start)| *start)
     }
 }
 
@@ -72,24 +101,23 @@ impl Queue {
     pub(super) fn new(
         cx: &Context<'_>,
         group: Arc<str>,
-        window: Window,
+        (window, lanes): (Window, Option<Box<Lanes>>),
         counters: QueueCounters,
     ) -> Self {
-        let starts = VecDeque::from([(0, window.start())]);
-        Self {
+        let mut queue = Self {
             settings: (cx.settings)(&group),
             edition: cx.edition,
             group,
             window,
+            lanes,
             counters,
             waiters: Waiters::default(),
             mail: Mail::default(),
-            ledger: Ledger {
-                starts,
-                ..Ledger::default()
-            },
+            ledger: Ledger::default(),
             shown: Shown::beginning_at(counters),
-        }
+        };
+        queue.ledger.starts = VecDeque::from([(0, queue.start())]);
+        queue
     }
 
     /// Takes in all that has happened without a command: new configs, the ends of locks and pauses, and retention.
@@ -116,10 +144,20 @@ impl Queue {
             self.counters.retention_lost += length(&span);
             self.change(span, State::FINISHED);
         }
+        self.catch_up_lanes(cx);
     }
 
-    /// The end of what may be handed out now.
-    pub(super) fn reach(&self, cx: &Context<'_>) -> Offset {
+    /// The ends of what may be handed out now: of the window, and of the lanes.
+    pub(super) fn reaches(&self, cx: &Context<'_>) -> (Offset, Offset) {
+        let is_full = self.has_too_many_runs(cx) || self.window.sums().leaving >= DEAD_LETTERS_MAX;
+        let lanes_end = match is_full {
+            true => Offset::ZERO,
+            false => cx.source.visible.upto(self.settings.isolation),
+        };
+        (self.reach(cx), lanes_end)
+    }
+
+    fn reach(&self, cx: &Context<'_>) -> Offset {
         let end = cx.source.visible.upto(self.settings.isolation);
         let (start, leaving) = (self.window.start(), self.window.sums().leaving);
         let runs = self.window.run_count();
@@ -151,20 +189,9 @@ impl Queue {
     /// Changes a state, and notes that for the next write.
     pub(super) fn change(&mut self, span: Span, state: State) {
         debug_assert!(state.lock().is_none(), "a lock is never written");
-        let start = self.window.start();
-        // The finished offsets between a record that comes back and the old start become part of the window.
-        let noted = span.start..if span.start < start {
-            start.max(span.end)
-        } else {
-            span.end
-        };
+        self.ledger.note(&self.window, &span);
+        self.ledger.is_due = true;
         self.window.put(span, state);
-        let ledger = &mut self.ledger;
-        match ledger.changed.last_mut() {
-            _ if ledger.needs_snapshot => {}
-            Some(last) if last.end == noted.start => last.end = noted.end,
-            Some(_) | None => ledger.changed.push(noted),
-        }
     }
 
     /// Applies the verdicts of a member. Returns the indexes of the ranges that it does not hold.
@@ -260,7 +287,9 @@ impl Queue {
     }
 
     /// Begins anew at an offset. All locks are void.
-    pub(super) fn restart_at(&mut self, start: Offset) {
+    pub(super) fn restart_at(&mut self, cx: &mut Context<'_>, start: Offset) {
+        let lanes = self.lanes.take();
+        self.counters.skipped += lanes.map_or(0, |mut lanes| lanes.count_below(cx, start));
         let passed = self.window.runs_in(self.window.start()..start);
         let passed = passed.filter(|(_, state)| state.phase != Phase::Finished);
         self.counters.skipped += passed.map(|(span, _)| length(&span)).sum::<u64>();
@@ -285,7 +314,8 @@ impl Queue {
     }
 
     /// Makes a record available again.
-    pub(super) fn requeue(&mut self, cx: &Context<'_>, offset: Offset) -> Requeued {
+    pub(super) fn requeue(&mut self, cx: &mut Context<'_>, offset: Offset) -> Requeued {
+        let level = cx.chart.take_level(offset);
         if !cx.source.keeps(offset) {
             return Requeued::Gone;
         }
@@ -296,6 +326,10 @@ impl Queue {
             .window
             .runs_in(span.clone())
             .all(|(_, state)| is_out(state))
+            || self
+                .lanes
+                .as_ref()
+                .is_some_and(|lanes| lanes.holds(offset, level))
         {
             return Requeued::Unfinished;
         }
@@ -304,6 +338,7 @@ impl Queue {
             span,
             State {
                 is_revived: true,
+                level: level.unwrap_or(0),
                 ..State::UNTOUCHED
             },
         );
@@ -317,6 +352,7 @@ impl Queue {
     /// Accepts the records of a span that wait for a member, and returns their number.
     pub(super) fn finish(&mut self, span: Span) -> u64 {
         let before = self.counters.accepted;
+        self.counters.accepted += self.finish_in_lanes(&span);
         for (span, _) in self.window.select(span, State::is_waiting) {
             self.counters.accepted += length(&span);
             self.change(span, State::FINISHED);
@@ -326,8 +362,12 @@ impl Queue {
 
     /// The record that makes the present state durable.
     pub(super) fn take_record(&mut self, now: Now, epoch: Epoch, committed: u64) -> Record {
-        let (window, ledger) = (&self.window, &mut self.ledger);
+        let (start, window, ledger) = (self.start(), &self.window, &mut self.ledger);
         debug_assert!(ledger.is_dirty(), "only a change is written");
+        ledger.is_due = false;
+        self.lanes
+            .iter_mut()
+            .for_each(|lanes| lanes.written = lanes.sorted);
         let changed = joined(std::mem::take(&mut ledger.changed));
         let update: Vec<_> = changed
             .into_iter()
@@ -358,14 +398,14 @@ impl Queue {
         {
             *older = newer.min(*older);
         }
-        ledger.starts.push_back((ledger.next_write, window.start()));
+        ledger.starts.push_back((ledger.next_write, start));
         Record {
             key: records::key(&self.group, slot),
             value: Some(records::value(
                 now,
                 (epoch, window.start()),
                 &self.counters,
-                &runs,
+                (&runs, self.lanes.as_deref()),
             )),
         }
     }
@@ -381,7 +421,7 @@ impl Queue {
         let possible = starts.iter().skip(durable.unwrap_or(0));
         possible
             .map(|(_, start)| *start)
-            .fold(self.window.start(), Offset::min)
+            .fold(self.start(), Offset::min)
     }
 
     fn first_unheld(&self, member: &str, one: &Settlement) -> Option<Offset> {
@@ -464,7 +504,7 @@ fn shortened(text: &Arc<str>) -> Arc<str> {
 }
 
 /// The same offsets as rising spans that do not touch.
-fn joined(mut spans: Vec<Span>) -> Vec<Span> {
+pub(super) fn joined(mut spans: Vec<Span>) -> Vec<Span> {
     spans.sort_unstable_by_key(|span| span.start);
     spans.dedup_by(|next, last| {
         let touches = next.start <= last.end;

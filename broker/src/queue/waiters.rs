@@ -147,7 +147,7 @@ impl Queue {
 
     /// Wakes as many members as there is work for, and ends the waits whose time is over.
     pub(super) fn wake(&mut self, cx: &mut Context<'_>) {
-        let work = self.window.ready_below(self.reach(cx)).min(self.room());
+        let work = self.ready_below(self.reaches(cx)).min(self.room());
         let waiters = &mut self.waiters;
         while waiters.woken + (waiters.takers.len() as u64) < work
             && let Some((origin, _)) = waiters.idle.pop_front()

@@ -1,7 +1,7 @@
 //! The states of all offsets of a queue, as runs of equal neighbours.
 //!
 //! Owns: splitting and joining of runs, their indexes and their sums.
-//! Never: decides a change of state, or knows a group or a config. A queue could keep one window for each priority.
+//! Never: decides a change of state, or knows a group or a config.
 //! Invariants: the runs cover every offset from the start on; neighbours differ; the first run is not finished; the last is
 //! untouched and has no end. Everything below the start is finished.
 //! Source: docs/design/queues.md#the-window.
@@ -28,6 +28,8 @@ pub(super) struct State {
     pub(super) deliveries: u16,
     /// An operator has put it back, so it does not expire.
     pub(super) is_revived: bool,
+    /// Its priority.
+    pub(super) level: u8,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,7 +88,8 @@ pub(super) struct Sums {
 pub(super) struct Window {
     /// Each run by its first offset, with its end.
     runs: BTreeMap<Offset, (Offset, State)>,
-    ready: BTreeSet<Offset>,
+    /// The ready runs, by level.
+    ready: BTreeSet<(u8, Offset)>,
     leaving: BTreeSet<Offset>,
     timed: BTreeSet<(Instant, Offset)>,
     sums: Sums,
@@ -101,6 +104,7 @@ impl State {
             phase,
             deliveries: 0,
             is_revived: false,
+            level: 0,
         }
     }
 
@@ -110,6 +114,7 @@ impl State {
             phase,
             deliveries: self.deliveries,
             is_revived: self.is_revived,
+            level: self.level,
         }
     }
 
@@ -212,6 +217,20 @@ impl Window {
             - above.map(|(span, _)| length(&span)).sum::<u64>()
     }
 
+    /// Ready offsets of one level below `end`. It may stop counting at `enough`.
+    pub(super) fn ready_of(&self, level: u8, end: Offset, enough: u64) -> u64 {
+        let mut count = 0;
+        for (_, first) in self.ready.range((level, Offset::ZERO)..(level, end)) {
+            let run = self.run(*first);
+            debug_assert!(run.is_some(), "the index follows the runs");
+            count += run.map_or(0, |(span, _)| first.distance(span.end.min(end)));
+            if count >= enough {
+                break;
+            }
+        }
+        count
+    }
+
     /// The runs within a span, cut at its ends. Offsets below the start are left out.
     pub(super) fn runs_in(&self, span: Span) -> impl Iterator<Item = (Span, &State)> {
         let first = self.runs.range(..=span.start).next_back();
@@ -230,11 +249,14 @@ impl Window {
         wanted.map(|(span, state)| (span, state.clone())).collect()
     }
 
-    /// The first ready offsets within a span.
-    pub(super) fn next_ready(&self, within: Span) -> Option<(Span, State)> {
-        let before = self.ready.range(..=within.start).next_back();
-        let firsts = before.into_iter().chain(self.ready.range(within.start..));
-        let mut runs = firsts.filter_map(|first| Some((*first, self.runs.get(first)?)));
+    /// The first ready offsets of one level within a span.
+    pub(super) fn next_ready(&self, level: u8, within: Span) -> Option<(Span, State)> {
+        let from = (level, within.start);
+        let before = self.ready.range((level, Offset::ZERO)..=from).next_back();
+        let firsts = before
+            .into_iter()
+            .chain(self.ready.range(from..(level, Offset::MAX)));
+        let mut runs = firsts.filter_map(|(_, first)| Some((*first, self.runs.get(first)?)));
         let (first, (end, state)) = runs.find(|(_, (end, _))| *end > within.start)?;
         debug_assert_eq!(state.phase, Phase::Ready, "the index follows the runs");
         let span = first.max(within.start)..(*end).min(within.end);
@@ -335,7 +357,7 @@ impl Window {
         sum.into_iter().for_each(|sum| *sum += count);
         self.timed.extend(due.map(|due| (due, first)));
         self.ready
-            .extend((state.phase == Phase::Ready).then_some(first));
+            .extend((state.phase == Phase::Ready).then_some((state.level, first)));
         self.leaving.extend(state.letter().map(|_| first));
         let replaced = self.runs.insert(first, (span.end, state));
         assert!(replaced.is_none(), "a record is in one state (Q1)");
@@ -349,7 +371,7 @@ impl Window {
             let was_timed = self.timed.remove(&(due, first));
             debug_assert!(was_timed, "the index follows the runs");
         }
-        self.ready.remove(&first);
+        self.ready.remove(&(state.level, first));
         self.leaving.remove(&first);
         Some((end, state))
     }

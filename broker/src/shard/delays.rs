@@ -69,7 +69,9 @@ impl Delays {
         batch: &mut BytesMut,
         info: &mut BatchInfo,
     ) -> Result<(), AppendError> {
-        let topic = image.topic(topic).map_or("", |topic| &topic.name);
+        let topic = image.topic(topic);
+        topic.map_or(Ok(()), |topic| topic.check_priorities(batch, info))?;
+        let topic = topic.map_or("", |topic| &topic.name);
         let Some(delayed) = self.partitions.get_mut(&log) else {
             return refuse_waiting(topic, batch, info);
         };

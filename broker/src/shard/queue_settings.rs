@@ -58,6 +58,7 @@ pub(super) fn settings_of(
             .ok()
             .filter(|ms| *ms >= 0),
         obeys_headers: boolean(&topic_text(lookup, topic, "rapidmq.headers.enable")) == Some(true),
+        weights: topic.priority_weights(),
         taker_ms: match image.is_clustered() {
             true => WAIT_IN_CLUSTER_MS,
             false => WAIT_ALONE_MS,

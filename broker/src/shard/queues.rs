@@ -13,7 +13,7 @@ use std::time::Duration;
 use api::error::{AppendError, MetadataError, PartitionError};
 use api::queue::{QueueError, QueueTopic};
 use api::{Command, Origin, QueueCommand, QueueReply, Route};
-use model::ids::TopicPartition;
+use model::ids::{PartitionId, TopicPartition};
 use model::limits::queue::WAITERS_MAX;
 use model::time::{Instant, Now};
 use storage::LogId;
@@ -23,9 +23,10 @@ use super::queue_settings::settings_of;
 use super::{Due, Output, Phase, Shard};
 use crate::coordinator::{Record, WriteId, batch_of};
 use crate::deadlines::TimerId;
+use crate::metadata::TopicState;
 use crate::peer::{PeerOutput, Severity};
 use crate::queue::records::Replay;
-use crate::queue::{self, Board, Context, Core, Load, LoadStep, Needs, Source, Write};
+use crate::queue::{self, Board, Chart, Context, Core, Load, LoadStep, Needs, Source, Write};
 
 /// The series of the writes to side logs.
 pub(super) const SERIES: u64 = 7;
@@ -67,6 +68,7 @@ pub(super) struct Queues {
 struct Seat {
     tp: TopicPartition,
     stage: Stage,
+    chart: Chart,
     /// Commands that wait for the load, with their deadlines.
     early: VecDeque<(Origin, QueueCommand, Instant)>,
     timer: Option<(Instant, TimerId)>,
@@ -187,6 +189,27 @@ impl Shard {
         }
     }
 
+    /// Makes the levels and rules of a topic hold from the present end of its logs on, before another record comes.
+    pub(super) fn adopt_priorities(&mut self, now: Now, topic: &TopicState) {
+        if !self.queues.is_active || self.image.side_topic(topic.id).is_none() {
+            return;
+        }
+        debug_assert!(!topic.is_internal, "only a client's topic has queues");
+        let scheme = topic.priority_scheme();
+        for partition in (0..).map(PartitionId::new).take(topic.partitions.len()) {
+            let tp = TopicPartition {
+                topic: topic.id,
+                partition,
+            };
+            if let Some(log) = self.directory.log_of(tp)
+                && self.with_board(now, log, |board, cx| board.adopt(cx, scheme.clone()))
+                    == Some(true)
+            {
+                self.want_turn(log);
+            }
+        }
+    }
+
     pub(super) fn expire_queue_timer(&mut self, log: LogId) {
         let timer = self
             .queues
@@ -274,6 +297,11 @@ impl Shard {
         let partition = self.directory.get_mut(log)?;
         let (image, config, tp) = (&*self.image, &*self.config.broker, partition.tp);
         let (topic, visible) = (image.topic(tp.topic)?, partition.visible(&self.store)?);
+        let mut no_chart = Chart::default();
+        let (stage, chart) = match self.queues.seats.get_mut(&log) {
+            Some(seat) => (Some(&mut seat.stage), &mut seat.chart),
+            None => (None, &mut no_chart),
+        };
         let mut cx = Context {
             now,
             source: Source {
@@ -283,17 +311,16 @@ impl Shard {
                 name: &topic.name,
                 visible,
                 fetched_bytes: 0,
+                sorted_bytes: 0,
             },
+            chart,
             settings: &|group| settings_of(image, config, group, (topic, tp.partition)),
             edition: image.index(),
             prng: &mut self.prng,
             meters: &self.meters,
             core: &mut self.queues.core,
         };
-        let result = call(
-            self.queues.seats.get_mut(&log).map(|seat| &mut seat.stage),
-            &mut cx,
-        );
+        let result = call(stage, &mut cx);
         partition.traffic.fetched_bytes += cx.source.fetched_bytes;
         self.meters.fetched.add(cx.source.fetched_bytes);
         self.carry_out_queue_outputs(now, log);
@@ -354,6 +381,7 @@ impl Shard {
         let seat = || Seat {
             tp,
             stage: Stage::Waiting,
+            chart: Chart::default(),
             early: VecDeque::new(),
             timer: None,
         };
@@ -546,8 +574,11 @@ impl Shard {
 
     fn open_board(&mut self, now: Now, log: LogId, replay: Replay) -> Option<Box<Board>> {
         let heritage = self.queues.heritages.remove(&log);
+        let topic = self.image.topic(self.directory.get(log)?.tp.topic)?;
+        let scheme = topic.priority_scheme();
         self.with_stage(now, log, |_, cx| {
             let mut board = Box::new(Board::open(cx, replay));
+            board.adopt(cx, scheme);
             if let Some(Heritage::Known(groups)) = heritage {
                 board.inherit(cx, groups);
             }

@@ -168,6 +168,7 @@ impl Shard {
             };
             self.sync_partition(now, tp, record, &policies);
         }
+        self.adopt_priorities(now, topic);
     }
 
     pub(super) fn sync_partitions(&mut self, now: Now, partitions: &[TopicPartition]) {
@@ -256,6 +257,7 @@ impl Shard {
             depth: if broker.validate_compressed
                 || settings.acts_on_headers
                 || topic.has_key_index()
+                || topic.priority_levels() > 1
             {
                 Depth::All
             } else {

@@ -8,6 +8,7 @@
 mod cluster;
 mod letters;
 mod losses;
+mod priorities;
 mod random;
 
 use std::time::Duration;
@@ -499,7 +500,12 @@ fn unreadable_records_are_set_aside_and_come_back() {
 
 #[test]
 fn an_old_acceptance_does_not_swallow_offsets_that_are_given_out_again() {
-    let mut rig = rig(&[], &[]);
+    lose_the_end("1");
+    lose_the_end("3");
+}
+
+fn lose_the_end(levels: &str) {
+    let mut rig = rig(&[("rapidmq.priority.levels", levels)], &[]);
     rig.fill("t", 2);
     rig.take("a", 2);
     rig.alter("t", "rapidmq.durability", "memory");

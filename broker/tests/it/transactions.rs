@@ -427,6 +427,27 @@ fn a_queue_of_committed_records_waits_for_open_transactions_and_passes_aborted_o
 }
 
 #[test]
+fn an_urgent_record_waits_for_its_transaction_and_an_aborted_one_is_passed() {
+    let mut rig = rig();
+    rig.alter("t", "rapidmq.priority.levels", "2");
+    rig.alter("t", "rapidmq.priority.rules", "1: offset != 1");
+    rig.configure("share.auto.offset.reset", "earliest");
+    rig.configure("share.isolation.level", "read_committed");
+    let producer = begin(&mut rig);
+    write(&mut rig, producer, 0).unwrap();
+    rig.fill("t", 1);
+    assert_eq!(rig.take("a", 9), []);
+    let producer = end(&mut rig, producer, Wanted::Abort).unwrap();
+    write(&mut rig, producer, 0).unwrap();
+    end(&mut rig, producer, Wanted::Commit).unwrap();
+    assert_eq!(
+        [rig.take("a", 9), rig.take("a", 9)],
+        [[(3, 3, 1)], [(1, 1, 1)]]
+    );
+    assert_eq!(rig.take("a", 9), []);
+}
+
+#[test]
 fn a_delayed_record_is_published_only_if_its_transaction_commits() {
     let mut rig = rig();
     rig.alter("t", crate::delays::ON.0, "true");

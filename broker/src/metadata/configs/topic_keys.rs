@@ -115,6 +115,10 @@ pub const KEYS: &[KeyDef] = &[
         .defaults_from(&[Synonym::same("rapidmq.flush.interval.ms")]),
     KeyDef::topic("rapidmq.headers.enable", Boolean, "false", "Whether the topic acts on the record headers rmq-delay, rmq-deliver-at, rmq-schedule, rmq-ttl and rmq-expire-at. Every batch is then inspected, also a compressed one. A topic that has ever had this cannot be compacted."),
     KeyDef::topic("rapidmq.keys.index", Boolean, "false", "Whether the leaders know the newest record of every key, for /v1/kv and for conditions on a key. A new leader reads its whole log for that. Every batch is inspected, also a compressed one."),
+    KeyDef::topic("rapidmq.priority.levels", Int, "1", "Levels of priority in the queues of the topic. The record header rmq-priority names one, from 0 on, and higher ones are handed out first. With several levels every batch is inspected, also a compressed one. A change holds for later records.")
+        .checked(Check::Range(1, model::limits::priority::LEVELS_MAX as i64)),
+    KeyDef::topic("rapidmq.priority.rules", String, "", "Levels for records without the header rmq-priority: a level, a colon and a filter, with semicolons between the rules. The first rule that matches counts. A change holds for later records."),
+    KeyDef::topic("rapidmq.priority.weights", String, "", "Shares of the hand-outs for each level of priority, the highest first, such as 8,4,2,1. Without them the highest level goes first, and the others get one hand-out in 16."),
     KeyDef::topic("rapidmq.queue.retention", String, "time", "What retention does with records of queues: time may remove unfinished ones, hold keeps what any queue has not finished, and drain also removes what all queues have finished, even if a consumer group has not read it. Nothing is held once the disk is 90 % full.")
         .checked(Check::OneOf(&["time", "hold", "drain"])),
     KeyDef::topic("rapidmq.schema.key", String, "none", "Check of keys at produce: id demands the id of a registered schema, and full also that the key matches it. Null keys pass.")

@@ -361,6 +361,7 @@ pub(super) fn check_together(lookup: Lookup<'_>, after: &ConfigMap) -> Result<()
         let what = "min.compaction.lag.ms is larger than max.compaction.lag.ms".to_owned();
         return Err(MetadataError::InvalidConfig(what));
     }
+    crate::metadata::priorities::check_configs(after)?;
     headers::check_policy(lookup, after)
 }
 

@@ -31,7 +31,7 @@ fn written(state: &State) -> Bytes {
         at(100),
         (EPOCH, Offset::new(5)),
         &counters,
-        &[(Offset::new(5)..Offset::new(7), state)],
+        (&[(Offset::new(5)..Offset::new(7), state)], None),
     )
 }
 
@@ -40,7 +40,7 @@ fn resting(ms: u64) -> State {
     State {
         phase,
         deliveries: 2,
-        is_revived: false,
+        ..State::UNTOUCHED
     }
 }
 
@@ -78,6 +78,64 @@ fn a_record_of_version_1_has_these_bytes() {
 }
 
 #[test]
+fn lanes_and_editions_have_these_bytes_and_no_part_of_them_is_taken() {
+    let (at_offset, long) = (Offset::new, |number: u64| number.to_le_bytes());
+    let mut lane = Lane::new(at_offset(7));
+    lane.window.put(at_offset(8)..at_offset(9), State::FINISHED);
+    lane.waiting = 1;
+    lane.doubt().is_loss = true;
+    let lanes = Lanes {
+        each: vec![lane],
+        ..Lanes::new(at_offset(9))
+    };
+    let state = State {
+        level: 3,
+        ..State::UNTOUCHED
+    };
+    let runs = [(at_offset(5)..at_offset(7), &state)];
+    let queue = value(
+        at(100),
+        (EPOCH, at_offset(5)),
+        &QueueCounters::default(),
+        (&runs, Some(&lanes)),
+    );
+    let end: &[&[u8]] = &[
+        &long(7),
+        &[0, 0, 0, 0, 3],
+        &long(9),
+        &[1, 0, 0, 0],
+        &long(1),
+        &[2, 1, 0, 0, 0],
+        &long(7),
+        &long(8),
+    ];
+    assert!(queue[0] == 2 && queue.ends_with(&end.concat()), "{queue:?}");
+    let schemes = [(at_offset(6), Scheme::parse(2, "1:size>3").unwrap())];
+    let chart = editions(&schemes);
+    assert_eq!(
+        chart,
+        [
+            &[1, 1, 0, 0, 0][..],
+            &long(6),
+            &[2, 8, 0, 0, 0],
+            b"1:size>3"
+        ]
+        .concat()
+    );
+
+    let mut replay = Replay::default();
+    for (key, whole) in [(&key("g", 0)[..], queue), (EDITIONS_KEY, chart)] {
+        assert!((0..whole.len()).all(|cut| replay.apply(at(0), key, Some(&whole[..cut])).is_err()));
+        replay.apply(at(0), key, Some(&whole)).unwrap();
+    }
+    let stored = replay.groups["g"].0.as_ref().unwrap();
+    assert_eq!(
+        (stored.lanes.as_deref(), &replay.editions[..]),
+        (Some(&lanes), &schemes[..])
+    );
+}
+
+#[test]
 fn a_pause_goes_on_after_a_load_and_no_clock_lengthens_it() {
     let loaded_at = |wall_ms| first_state(at(wall_ms), &[(0, &resting(50))]);
     assert_eq!(loaded_at(120), Some(resting(30)));
@@ -104,6 +162,6 @@ fn a_cut_or_newer_record_is_refused_and_another_kind_is_passed() {
     let apply = |key: &[u8], value: &[u8]| Replay::default().apply(at(0), key, Some(value));
     let (key, whole) = (key("g", 0), written(&resting(50)));
     assert!((0..whole.len()).all(|cut| apply(&key, &whole[..cut]).is_err()));
-    assert!(apply(&key, &[&[VERSION + 1], &whole[1..]].concat()).is_err());
-    assert!(apply(&[KIND + 1], b"anything").is_ok());
+    assert!(apply(&key, &[&[VERSION_WITH_LANES + 1], &whole[1..]].concat()).is_err());
+    assert!(apply(&[KIND + 9], b"anything").is_ok());
 }

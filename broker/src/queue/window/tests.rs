@@ -76,7 +76,7 @@ fn runs_agree_with_a_list_after_any_changes() {
             ready().count() as u64
         );
         let next = window
-            .next_ready(span(from, upto))
+            .next_ready(0, span(from, upto))
             .map(|(span, _)| span.start.get());
         assert_eq!(next, ready().find(|offset| *offset >= from));
     }

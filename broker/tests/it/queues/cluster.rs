@@ -82,6 +82,36 @@ fn an_election_frees_all_locks_and_keeps_all_acceptances() {
 }
 
 #[test]
+fn a_new_leader_knows_from_which_offset_on_the_rules_hold() {
+    let mut trio = trio();
+    let set = |key: &str, value: &str| (key.to_owned(), ConfigOp::Set, Some(value.to_owned()));
+    let changes = vec![ConfigChange {
+        resource: ConfigResource::Topic("t".to_owned()),
+        is_replacement: false,
+        changes: vec![
+            set("rapidmq.priority.levels", "2"),
+            set("rapidmq.priority.rules", "1: size >= 0"),
+        ],
+    }];
+    let validate_only = false;
+    trio.send(
+        0,
+        ConfigCommand::Alter {
+            changes,
+            validate_only,
+        },
+    );
+    trio.pass(500);
+    trio.produce_for_queue(2);
+    trio.set_standing(0, Standing::Fenced);
+    assert_eq!(trio.take(2, "a"), [(4, 5, 1)]);
+    let listed = trio.queue(2, QueueCommand::Describe(key()));
+    assert!(
+        matches!(listed, QueueReply::Described(Ok(Some(view))) if view.ready_by_level == [4, 0])
+    );
+}
+
+#[test]
 fn an_acceptance_that_the_followers_lack_is_not_confirmed() {
     let mut trio = trio();
     trio.take(0, "a");

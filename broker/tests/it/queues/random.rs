@@ -1,4 +1,4 @@
-//! A queue against a small map, under random steps with crashes.
+//! A queue against a small map, under random steps with crashes and changing priorities.
 //!
 //! Owns: the model, and the comparison after every step.
 //! Never: looks inside; asks by command and reads replies.
@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use api::queue::QueueCounters;
+use model::priority::{LEVELS, RULES};
 use model::prng::Prng;
 use model::time::Instant;
 
@@ -34,24 +35,23 @@ struct World {
     limit: u16,
     counters: QueueCounters,
     dead: Vec<u64>,
+    /// The level of each offset, as it was when its record came.
+    levels: Vec<u8>,
+    /// The topic's levels, and the one that its rule gives to the value `u`; `None` if it never has priorities.
+    scheme: Option<(u8, u8)>,
+    /// Hand-outs in a row that have passed a lower level over.
+    streak: u8,
 }
 
 impl World {
     fn step(&mut self) {
         let member = MEMBERS[usize::try_from(self.prng.below(3)).unwrap()];
         match self.prng.below(100) {
-            0..15 => {
-                let count = 1 + self.prng.below(6);
-                self.rig.fill("t", usize::try_from(count).unwrap());
-                self.open.extend(
-                    (self.log.end..)
-                        .take(usize::try_from(count).unwrap())
-                        .map(|at| (at, Open::default())),
-                );
-                self.log.end += count;
-            }
+            0..15 => self.produce(),
             15..40 => self.take(member),
-            40..88 => self.settle(member),
+            40..86 => self.settle(member),
+            86 => self.change_priorities(),
+            87 if self.prng.chance(1, 4) => self.move_start(),
             88..90 => {
                 self.rig.queue(QueueCommand::Leave {
                     queue: key(),
@@ -75,6 +75,70 @@ impl World {
         self.compare();
     }
 
+    fn below(&mut self, bound: u8) -> u8 {
+        u8::try_from(self.prng.below(bound.into())).unwrap()
+    }
+
+    fn level(&self, at: u64) -> u8 {
+        self.levels[usize::try_from(at).unwrap()]
+    }
+
+    fn produce(&mut self) {
+        let ((levels, ruled), mut letters) = (self.scheme.unwrap_or((1, 0)), String::new());
+        for _ in 0..=self.below(6) {
+            let named = self.below(levels);
+            let choices = [('x', 0), ('u', ruled), (char::from(b'0' + named), named)];
+            let (letter, level) = choices[usize::from(self.below(3))];
+            letters.push(letter);
+            self.levels.push(level);
+            self.open.insert(self.log.end, Open::default());
+            self.log.end += 1;
+        }
+        self.rig.spell(&letters);
+    }
+
+    fn change_priorities(&mut self) {
+        let levels = [1, 2, 3, 8][usize::from(self.below(4))];
+        let ruled = self.below(levels);
+        if let Some(scheme) = &mut self.scheme {
+            *scheme = (levels, ruled);
+            let (levels, rules) = (levels.to_string(), format!("{ruled}: value == 'u'"));
+            self.rig
+                .try_alter(&[(LEVELS, &levels), (RULES, &rules)])
+                .unwrap();
+        }
+    }
+
+    fn move_start(&mut self) {
+        let start = self.log.start + self.prng.below(self.log.end - self.log.start + 1);
+        let (passed, before) = (
+            self.open.range(..start).count() as u64,
+            self.counters.skipped,
+        );
+        self.rig.start_at(start);
+        // Lanes that would have to wait for the disk say too much.
+        self.counters.skipped = self.rig.view().counters.skipped;
+        let most = self.scheme.map_or(passed, |_| self.open.len() as u64);
+        assert!((passed..=most).contains(&(self.counters.skipped - before)));
+        self.open = (start..self.log.end)
+            .map(|at| (at, Open::default()))
+            .collect();
+        self.streak = 0;
+    }
+
+    /// The highest level goes first, and the sixteenth hand-out that would pass a lower one over does not.
+    fn check_turn(&mut self, level: u8) {
+        let highest = self.ready().map(|at| self.level(at)).max();
+        let has_lower = self.ready().any(|at| Some(self.level(at)) < highest);
+        let is_lower_turn = has_lower && self.streak == 15;
+        assert_eq!(Some(level) < highest, is_lower_turn);
+        self.streak = if has_lower && !is_lower_turn {
+            self.streak + 1
+        } else {
+            0
+        };
+    }
+
     fn ready(&self) -> impl Iterator<Item = u64> {
         self.open
             .iter()
@@ -95,7 +159,10 @@ impl World {
             .into_iter()
             .flat_map(|(first, last, count)| (first..=last).map(move |at| (at, count)))
             .collect();
-        let oldest = self.ready().take(taken.len().max(1));
+        let level = taken.first().map(|(at, _)| self.level(*at));
+        level.into_iter().for_each(|level| self.check_turn(level));
+        let own = |at: &u64| level.is_none_or(|level| self.level(*at) == level);
+        let oldest = self.ready().filter(own).take(taken.len().max(1));
         assert_eq!(
             taken,
             oldest
@@ -178,6 +245,7 @@ impl World {
                 .is_none_or(|reply| of_queue(reply).error().is_some())
         );
         self.rig.restart();
+        self.streak = 0;
         for one in self.open.values_mut().filter(|one| one.holder.is_some()) {
             *one = Open {
                 deliveries: one.deliveries - 1,
@@ -234,6 +302,8 @@ impl World {
     }
 
     fn compare(&mut self) {
+        // The first look may have to wait for the disk before it has counted the lanes.
+        self.scheme.into_iter().for_each(|_| _ = self.rig.view());
         let view = self.rig.view();
         let now = self.rig.now.instant;
         self.release_where(|one| one.holder.is_some() && one.until <= Some(now));
@@ -250,9 +320,18 @@ impl World {
             .filter(|one| one.holder.is_some())
             .count() as u64;
         let start = self.open.keys().next().copied().unwrap_or(self.log.end);
+        let mut by_level = vec![0; view.ready_by_level.len().max(1)];
+        self.ready()
+            .for_each(|at| by_level[usize::from(self.level(at))] += 1);
+        assert!(
+            by_level.len() == 1 || by_level == view.ready_by_level,
+            "{by_level:?} {view:?}"
+        );
+        // A lane begins with the block of its first record.
+        let is_early = self.scheme.is_some() && view.lag > 0 && view.start.get() < start;
         assert_eq!(
             (
-                view.start.get(),
+                if is_early { start } else { view.start.get() },
                 view.lag,
                 view.ready,
                 view.locked,
@@ -290,6 +369,9 @@ fn a_queue_agrees_with_its_model_through_crashes() {
             limit: 5,
             counters: QueueCounters::default(),
             dead: Vec::new(),
+            levels: Vec::new(),
+            scheme: (seed % 3 > 0).then_some((1, 0)),
+            streak: 0,
         };
         (0..STEPS_PER_SEED).for_each(|_| world.step());
         let letters = letters(&mut world.rig);
