@@ -20,6 +20,7 @@ use kafka_wire::{
 };
 use kafka_wire_core::{ApiVersion, StrBytes};
 use model::ids::ConnectionId;
+use model::priority::{LEVELS, RULES, WEIGHTS};
 
 use super::truth::{DEAD, JOBS, PRICES, SCRATCH, TICKS, TRADES, TRIMMED, VOLATILE};
 use super::worker;
@@ -31,6 +32,27 @@ const VERSION: ApiVersion = ApiVersion::new(1);
 const LIST: ApiVersion = ApiVersion::new(5);
 const TIMEOUT_MS: i32 = 1_500;
 
+/// Levels, rules and weights. The rules mix the levels within a batch, and each gives most records another level than the
+/// others do.
+pub(super) const PRIORITIES: [[&str; 3]; 4] = [
+    [
+        "3",
+        "2: size > 450 || value.contains('7:'); 1: size > 250",
+        "",
+    ],
+    [
+        "2",
+        "0: size > 300 || value.contains('8:'); 1: size >= 0",
+        "3,1",
+    ],
+    [
+        "8",
+        "0: value.contains('9:'); 7: size < 100; 4: size < 500",
+        "",
+    ],
+    ["1", "", ""],
+];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Chore {
     /// With a replication factor, or -1.
@@ -38,6 +60,8 @@ pub(super) enum Chore {
     DeleteScratch,
     /// Sets the configs of the share group.
     ConfigureGroup,
+    /// Gives a topic one of [`PRIORITIES`].
+    Prioritise(&'static str, usize),
     /// To this number of partitions.
     GrowScratch(i32),
     MinIsr(&'static str, u64),
@@ -121,7 +145,7 @@ impl Operator {
             (_, 0)
             | (Chore::Create(..), 36)
             | (Chore::GrowScratch(_), 3 | 37)
-            | (Chore::DeleteScratch | Chore::MinIsr(..), 3 | 100)
+            | (Chore::DeleteScratch | Chore::MinIsr(..) | Chore::Prioritise(..), 3 | 100)
             | (Chore::Move(..), 3 | 39 | 85)
             | (Chore::Trim(_), 1 | 3) => {}
             // Too few brokers are active.
@@ -170,6 +194,11 @@ impl Chore {
                 let configs = [("min.insync.replicas", &*count.to_string())];
                 (Target::Any, alteration((2, topic), &configs))
             }
+            Self::Prioritise(topic, index) => {
+                let [levels, rules, weights] = PRIORITIES[index];
+                let configs = [(LEVELS, levels), (RULES, rules), (WEIGHTS, weights)];
+                (Target::Any, alteration((2, topic), &configs))
+            }
             Self::ConfigureGroup => (
                 Target::Any,
                 alteration((32, worker::GROUP), &worker::CONFIGS),
@@ -215,7 +244,7 @@ impl Chore {
                     .results[0]
                     .error_code
             }
-            Self::MinIsr(..) | Self::ConfigureGroup => {
+            Self::MinIsr(..) | Self::Prioritise(..) | Self::ConfigureGroup => {
                 response::<IncrementalAlterConfigsRequest>(inbox, VERSION)?
                     .1
                     .responses[0]

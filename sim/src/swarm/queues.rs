@@ -8,8 +8,8 @@
 use model::prng::Prng;
 
 use super::notes::Rare;
-use super::operator::partitions_of;
-use super::plan::pick;
+use super::operator::{Chore, PRIORITIES, partitions_of};
+use super::plan::{index, pick};
 use super::run::Run;
 use super::truth::{DEAD, JOBS, Job, PRICES, Partition, SCRATCH, TICKS, TRIMMED};
 use super::worker::Worker;
@@ -43,6 +43,23 @@ impl Run {
             Role::Worker(worker) => Some(worker),
             _ => None,
         })
+    }
+
+    /// In half of the runs with queues, changes their priorities before some of the faults.
+    pub(super) fn change_priorities(&mut self, step: u64) {
+        let prng = &mut Prng::new(self.seed ^ u64::from_be_bytes(*b"priority"));
+        if !prng.chance(1, 2) {
+            return;
+        }
+        let prng = &mut Prng::new(prng.below(u64::MAX) ^ step);
+        let mut topics: Vec<_> = self.workers().map(|worker| worker.topic).collect();
+        topics.dedup();
+        for topic in topics {
+            if step == 0 || prng.chance(1, 2) {
+                let choices = PRIORITIES.len() - usize::from(step == 0);
+                self.order(Chore::Prioritise(topic, index(prng, choices)));
+            }
+        }
     }
 
     /// Waits until a worker of each queue is served, where the partition can commit.

@@ -50,7 +50,7 @@ pub(super) struct Run {
     pub(super) events: u64,
     pub(super) topics: Vec<&'static str>,
     pub(super) plan: Plan,
-    seed: u64,
+    pub(super) seed: u64,
     burst_until: Instant,
     /// The actor and the subject of the last awaited state.
     aim: (usize, usize),
@@ -178,7 +178,8 @@ impl Run {
 
     pub(super) fn strike_all(&mut self) -> Result<(), String> {
         let mut calm_at = self.fleet.net.now();
-        for step in self.plan.0.clone() {
+        for (number, step) in (0..).zip(self.plan.0.clone()) {
+            self.change_priorities(number);
             if let Some(rare) = step.on {
                 self.await_moment(rare)?;
             }
@@ -297,7 +298,7 @@ impl Run {
         }
     }
 
-    fn order(&mut self, chore: Chore) {
+    pub(super) fn order(&mut self, chore: Chore) {
         self.fleet.notes.trace(format_args!("OPERATOR {chore:?}"));
         if let Role::Operator(operator) = &mut self.clients[0].role {
             operator.chores.push_back(chore);
