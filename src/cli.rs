@@ -32,6 +32,7 @@ mod manual;
 mod mirror;
 pub(crate) mod offsets;
 pub(crate) mod output;
+mod priority;
 pub(crate) mod produce;
 mod queue;
 pub(crate) mod quota;
@@ -109,6 +110,9 @@ enum Verb {
     /// List, show, replay and purge the dead letters of queues.
     #[command(subcommand)]
     Dlq(dlq::Verb),
+    /// Try the rules that give records their priority in queues.
+    #[command(subcommand)]
+    Priority(priority::Verb),
     /// List, describe and abort transactions.
     #[command(subcommand)]
     Txn(txn::Verb),
@@ -226,6 +230,7 @@ fn carry_out(cli: &Cli) -> Result<(), Failure> {
         Verb::Group(verb) => group::run(verb),
         Verb::Queue(verb) => queue::run(verb),
         Verb::Dlq(verb) => dlq::run(verb),
+        Verb::Priority(verb) => priority::run(verb),
         Verb::Txn(verb) => txn::run(verb),
         Verb::Delay(verb) => delay::run(verb),
         Verb::Kv(verb) => kv::run(verb),

@@ -76,6 +76,18 @@ impl Queue {
         figures.fold(0, u64::saturating_add)
     }
 
+    /// The ready records of each priority, from level 0 on; empty if there is only one level.
+    fn ready_by_level(&self) -> Vec<u64> {
+        let levels = self.parts.iter().map(|(_, view)| view.ready_by_level.len());
+        let of = |level: usize| {
+            self.sum(|view| match view.ready_by_level.as_slice() {
+                [] if level == 0 => view.ready,
+                each => each.get(level).copied().unwrap_or(0),
+            })
+        };
+        (0..levels.max().unwrap_or(0)).map(of).collect()
+    }
+
     /// Whether a visitor may know of it.
     pub(crate) fn is_visible(&self, ask: &Ask) -> bool {
         let sees = |resource| ask.visitor.may(Operation::Describe, resource);
@@ -108,6 +120,7 @@ impl Queue {
             "group": self.group,
             "unfinished": self.sum(|view| view.lag),
             "ready": self.sum(|view| view.ready),
+            "ready_by_priority": self.ready_by_level(),
             "locked": self.sum(|view| view.locked),
             "backing_off": self.sum(|view| view.backing_off),
             "dead_letters_waiting": self.sum(|view| view.dead_letters_waiting),
@@ -292,6 +305,7 @@ fn partition((partition, view): &(PartitionId, QueueView)) -> Value {
         "start": view.start.get(),
         "end": view.end.get(),
         "ready": view.ready,
+        "ready_by_priority": view.ready_by_level,
         "locked": view.locked,
         "backing_off": view.backing_off,
         "dead_letters_waiting": view.dead_letters_waiting,

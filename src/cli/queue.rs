@@ -286,6 +286,7 @@ fn describe(queue: &Queue) -> Result<(), Failure> {
         &listing(items(&answer["partitions"]), columns),
         Format::Table,
     )?;
+    describe_levels(&answer)?;
     let counters = answer["counters"].as_object().into_iter().flatten();
     let counters = counters.filter(|(name, count)| *name == "accepted" || **count != 0);
     let counters: Vec<String> = counters
@@ -304,6 +305,24 @@ fn describe(queue: &Queue) -> Result<(), Failure> {
     }
     remark_problems(&answer);
     Ok(())
+}
+
+/// The ready records of each priority, the highest first.
+fn describe_levels(queue: &Value) -> Result<(), Failure> {
+    let levels = items(&queue["ready_by_priority"]);
+    if levels.is_empty() {
+        return Ok(());
+    }
+    let each = levels.iter().enumerate().rev();
+    let mut rows: Vec<_> = each
+        .map(|(level, ready)| vec![json!(level), ready.clone()])
+        .collect();
+    let sorted: u64 = levels.iter().filter_map(Value::as_u64).sum();
+    let unsorted = queue["ready"].as_u64().unwrap_or(0).saturating_sub(sorted);
+    rows.extend((unsorted > 0).then(|| vec![json!("not read yet"), json!(unsorted)]));
+    let columns = &["priority", COUNTS[0]];
+    output::line("")?;
+    output::listing(&Listing { columns, rows }, Format::Table)
 }
 
 fn set(args: &Set) -> Result<(), Failure> {

@@ -11,6 +11,7 @@ from test_queue_doors import Queue, receipts, values, with_letters
 PAGES = {
     "queues": ("/queues", "dlq.images"),
     "queue": ("/queues/orders/billing", "1 s, doubled up to 60 s"),
+    "priorities": ("/queues/alarms/pagers", "Priority 2"),
     "dead-letters": ("/dead-letters", "not written yet: 1"),
     "dead-letter": ("/dead-letters/dlq.orders?letter=0@1", ": card declined"),
 }
@@ -38,6 +39,10 @@ def port(broker):
     mail = Queue(port, "mails", "senders").create("a", "b", "c", dead_letters="dlq.mails")
     mail.settle(accept=receipts(mail.take_exactly(2)))
     mail.give_up(1, "mailbox full")
+    alarms = Queue(port, "alarms", "pagers")
+    alarms.do("POST", "/v1/topics", {"name": "alarms", "configs": {"rapidmq.priority.levels": "3"}})
+    alarms.write("disk", {"value": "fire", "headers": [{"name": "rmq-priority", "value": "2"}]})
+    alarms.start("start")
     stuck = Queue(port, "images", "resizers").create("cat.png", "dog.png", dead_letters="dlq.images")
     stuck.do("DELETE", "/v1/topics/dlq.images")
     stuck.settle(reject=receipts(stuck.take_exactly(1)))

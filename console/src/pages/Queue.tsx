@@ -57,6 +57,7 @@ export function Queue() {
           ]} />
         </div>
       </section>
+      {queue && queue.ready_by_priority.length > 0 && <Priorities queue={queue} />}
       {queue && <div className="halves"><Counters queue={queue} /><Rules queue={queue} onChange={() => act('rules')} /></div>}
       {queue?.members && queue.members.length > 0 && (
         <section className="panel"><header><h2>{t('Members')}</h2></header>
@@ -75,6 +76,14 @@ export function Queue() {
 }
 
 const Facts = ({ rows }: { rows: [string, ReactNode][] }) => <dl className="facts">{rows.map(([name, value]) => <div key={name}><dt>{name}</dt><dd>{value}</dd></div>)}</dl>
+
+function Priorities({ queue: { ready, ready_by_priority: levels } }: { queue: QueueDetails }) {
+  const { t } = useTranslation()
+  const rows = levels.map((value, level): [string, ReactNode] => [t('Priority {{level}}', { level }), <Figure of={value} />]).reverse()
+  const unread = levels.reduce((rest, value) => rest - value, ready)
+  if (unread > 0) rows.push([t('Not read yet'), <Figure of={unread} />])
+  return <section className="panel"><header><h2>{t('Ready by priority')}</h2></header><Facts rows={rows} /></section>
+}
 
 function Counters({ queue: { counters, damaged } }: { queue: QueueDetails }) {
   const { t } = useTranslation()

@@ -2,7 +2,7 @@
 import type { Config, Entry, Member, Right, Step } from '../../api'
 import { count } from '../../format'
 
-interface Counts { ready: number; locked: number; backing_off: number; dead_letters_waiting: number }
+interface Counts { ready: number; ready_by_priority: number[]; locked: number; backing_off: number; dead_letters_waiting: number }
 export interface Queue extends Counts {
   name: string; topic: string; group: string; unfinished: number; damaged: number; oldest_seconds: number | null; partitions_unknown: number; problems: string[]
   counters: Record<'accepted' | 'released' | 'rejected' | 'exhausted' | 'expired' | 'dead_lettered' | 'retention_lost' | 'skipped' | 'requeued', number>
