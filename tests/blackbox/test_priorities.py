@@ -9,7 +9,7 @@ from broker import Broker, wait_until
 from cluster import Cluster
 from test_http_api import JSON, Http
 from test_queue_doors import Queue, cli, receipts, values
-from test_share_groups import FLAGS, PATIENCE, Stage, accept, librdkafka
+from test_share_groups import FLAGS, PATIENCE, Stage, librdkafka
 
 CONFIGS = {"rapidmq.priority.levels": "3", "rapidmq.priority.rules": '1: value.kind == "refund"'}
 REFUND = json.dumps({"kind": "refund"})
@@ -32,8 +32,15 @@ def write(address, topic, records):
 
 
 def first_offsets(address, topic, count):
+    """Takes and accepts so many records; their offsets in the order in which they came."""
+    taken = []
     with librdkafka(address, topic, topic) as worker:
-        return [offset for _, offset, _ in accept(worker, count)]
+        def has_all():
+            taken.extend(one.offset() for one in worker.poll(0.1) if not one.error())
+            assert not any(worker.commit_sync().values())
+            return len(taken) >= count
+        wait_until(f"{count} records", has_all, PATIENCE)
+    return taken
 
 
 def check_order_over_a_crash(address, topic, crash):
