@@ -43,12 +43,14 @@ class Topic:
         # With `hold`, a new queue begins at the first record.
         configs = [{"name": "rapidmq.priority.levels", "value": "3"}, {"name": "rapidmq.queue.retention", "value": "hold"}]
         wanted = {"name": self.name, "num_partitions": 1, "replication_factor": 1, "configs": configs}
-        self.id = self.connection.ask("CreateTopics", topics=[wanted], timeout_ms=30_000)["topics"][0]["topic_id"]
+        [made] = self.connection.ask("CreateTopics", topics=[wanted], timeout_ms=30_000)["topics"]
+        assert made["error_code"] == 0, made
+        self.id = made["topic_id"]
         many = self.produce(batch(b"".join(record(at, VALUE) for at in range(10)), 10)) * 100
         for _ in range(0, records, 1000):
             self.connection.socket.sendall(many)
             answers = [self.connection.read() for _ in range(100)]
-            assert not any(every(apis()["Produce"].decode_response(9, 1, answers[-1]), "error_code"))
+            assert not any(every(last := apis()["Produce"].decode_response(9, 1, answers[-1]), "error_code")), last
         body = b"\0" + varint(0) + varint(0) + varint(-1) + varint(len(URGENT)) + URGENT + varint(1) + varint(12) + b"rmq-priority" + varint(1) + b"2"
         self.urgent = self.produce(batch(varint(len(body)) + body))
 

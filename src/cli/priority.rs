@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::client::{Cluster, Creates};
 use super::consume::{self, Event, Reading};
 use super::failure::{Failure, Kind};
-use super::offsets::position;
+use super::offsets::place;
 use super::output::{self, Listing};
 use super::records::{HeaderList, ReadRecord};
 use super::topic::{TOPIC_RESOURCE, described_configs};
@@ -77,7 +77,7 @@ pub(crate) struct Test {
 /// # Errors
 /// A rule is wrong, or the broker refuses or cannot be reached.
 pub(crate) fn run(Verb::Test(args): &Verb) -> Result<(), Failure> {
-    let from = position(&args.from)?;
+    let from = place(&args.from, None)?;
     let headers = args.headers.iter().map(|text| produce::header(text));
     let headers = headers.collect::<Result<HeaderList, _>>()?;
     let mut cluster = args.remote.open()?;
@@ -98,6 +98,7 @@ pub(crate) fn run(Verb::Test(args): &Verb) -> Result<(), Failure> {
         let plan = Reading {
             from,
             upto: None,
+            filter: None,
             partitions: Vec::new(),
             number: Some(args.number),
             exits: true,
