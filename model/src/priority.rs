@@ -16,7 +16,7 @@ use crate::filter::{Candidate, Filter};
 use crate::limits::priority::{LEVELS_MAX, RULES_BYTES_MAX, RULES_MAX, WEIGHT_MAX};
 
 /// The record header that names a level.
-pub const HEADER: &str = "rmq-priority";
+pub const HEADER: &str = crate::instructions::PRIORITY;
 /// The topic config with the number of levels.
 pub const LEVELS: &str = "rapidmq.priority.levels";
 /// The topic config with the rules for records without the header.

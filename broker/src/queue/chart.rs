@@ -69,6 +69,10 @@ impl Chart {
         for (from, scheme) in editions {
             self.begin(from.min(log_end), scheme);
         }
+        debug_assert!(
+            self.editions.is_sorted_by(|a, b| a.0 < b.0),
+            "an offset has one scheme"
+        );
         is_cut
     }
 
@@ -94,6 +98,7 @@ impl Chart {
             true => self.begin(from, scheme),
             false => self.postponed = Some(scheme),
         }
+        debug_assert!(self.editions.len() <= EDITIONS_MAX, "editions are bounded");
         has_room
     }
 
@@ -167,6 +172,10 @@ impl Chart {
             end = info.end_offset().min(limit);
         }
         source.sorted_bytes += unpacked;
+        debug_assert!(
+            counts.iter().sum::<u64>() <= from.distance(end),
+            "a record has one level"
+        );
         if known.is_none() {
             self.learn(from..end, counts);
         }

@@ -121,6 +121,7 @@ impl Queue {
         if later.is_some() && behind_bytes < SEARCH_BYTES_MAX {
             return later;
         }
+        debug_assert_eq!(hand.taken, 0, "a hand-out has one level");
         let (reaches, workers) = (self.reaches(cx), self.waiters.rivals() + 1);
         let most = u64::from(hand.acquire.records_max);
         let levels = (0..).take(LEVELS_MAX);

@@ -162,6 +162,7 @@ impl Lane {
                 Some(_) => cx.chart.count((cx.now, &mut cx.source), span.clone())?,
                 None => (span.end, [length(&span); LEVELS_MAX]),
             };
+            debug_assert!(upto > recount.upto, "counting moves on");
             if counts[level] == 0 && span.start == self.window.start() {
                 self.window.put(span.start..upto, State::FINISHED);
             }
@@ -197,6 +198,7 @@ impl Lanes {
 
     /// Whether a record still waits in its lane. One whose level is unknown may wait in any.
     pub(super) fn holds(&self, offset: Offset, level: Option<u8>) -> bool {
+        debug_assert!(offset < Offset::MAX, "the log has this record");
         let span = offset..offset.next().min(self.sorted);
         let mut lanes = (0..).zip(&self.each);
         lanes.any(|(own, lane)| {
@@ -217,6 +219,7 @@ impl Lanes {
 
     /// The records below an offset. What one turn cannot count is taken to be as many as possible.
     pub(super) fn count_below(&mut self, cx: &mut Context<'_>, end: Offset) -> u64 {
+        debug_assert!(self.each.len() <= LEVELS_MAX, "a lane has a level");
         let count = |(level, lane): (usize, &mut Lane)| {
             let mut counted = Recount::default();
             if end < self.sorted {
@@ -232,6 +235,7 @@ impl Lanes {
     /// Takes the offsets up to `end`, with their records.
     fn extend(&mut self, end: Offset, counts: &[u64]) {
         debug_assert!(self.sorted < end, "sorting moves on");
+        debug_assert!(counts.len() <= LEVELS_MAX, "a lane has a level");
         let from = std::mem::replace(&mut self.sorted, end);
         let needed = counts
             .iter()
@@ -303,6 +307,10 @@ impl Queue {
         (end, lanes_end): (Offset, Offset),
         enough: u64,
     ) -> u64 {
+        debug_assert!(
+            usize::from(level) < LEVELS_MAX,
+            "no record has a higher level"
+        );
         let in_lane = self
             .lane(level)
             .map(|lane| lane.ready_below(self.sorted().min(lanes_end)));
@@ -461,6 +469,7 @@ impl Queue {
     }
 
     fn count_lost(&mut self, lost: u64) {
+        debug_assert!(self.lanes.is_some(), "the window counts its own losses");
         self.counters.retention_lost += lost;
         self.ledger.is_due |= lost > 0;
     }

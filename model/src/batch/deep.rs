@@ -5,10 +5,10 @@
 //! Invariants: `Ok` means that the batch decompresses within bounds and every record parses.
 //! Source: docs/design/kafka.md#validation ("deep" policy), docs/design/kafka.md#compaction.
 
-use super::instructions::instruction_named;
+use super::instructions::{PRIORITY, instruction_named};
 use super::records::{Headers, Records};
 use super::view::{BatchError, BatchInfo};
-use crate::{limits, priority};
+use crate::limits;
 
 /// Maximum number of keyless records listed. The first few show a client its mistake.
 pub const KEYLESS_LISTED_MAX: usize = 1_000;
@@ -96,7 +96,7 @@ pub fn deep_check_within(
 }
 
 fn has_instruction(mut headers: Headers<'_>) -> bool {
-    let is_known = |name| instruction_named(name).is_some() || name == priority::HEADER.as_bytes();
+    let is_known = |name| instruction_named(name).is_some() || name == PRIORITY.as_bytes();
     headers.any(|(name, _)| name.starts_with(b"rmq-") && is_known(name))
 }
 

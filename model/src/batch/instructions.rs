@@ -33,6 +33,9 @@ pub const MISSED: &str = "rmq-missed";
 /// Set by the broker on the last record of a published batch: how far publishing has come.
 pub const PASS: &str = "rmq-pass";
 
+/// The level in queues. Its bound is the topic's, so it is no part of [`Instructions`].
+pub const PRIORITY: &str = "rmq-priority";
+
 /// The headers that make a record wait. A topic that does not act on headers refuses them.
 pub const WAITING: [&str; 3] = [DELAY, DELIVER_AT, SCHEDULE];
 
