@@ -222,6 +222,8 @@ pub enum Verdict {
     Renew,
     /// The client found no record at this offset.
     Gap,
+    /// The front end never sent the record to the worker. It is ready again at once, and this delivery does not count.
+    Unsent,
 }
 
 /// How a `Settle` treats a range that its member does not hold.

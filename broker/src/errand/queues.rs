@@ -35,7 +35,7 @@ structs! {
 
 enums! {
     AcquireMode { 0 BatchOptimized, 1 RecordLimit }
-    Verdict { 0 Accept, 1 Release { after_ms }, 2 Reject { why }, 3 Renew, 4 Gap }
+    Verdict { 0 Accept, 1 Release { after_ms }, 2 Reject { why }, 3 Renew, 4 Gap, 5 Unsent }
     Strictness { 0 AllOrNothing, 1 EachRange }
     Requeued { 0 PutBack, 1 Unfinished, 2 Gone }
     QueueError {

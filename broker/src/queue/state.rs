@@ -454,6 +454,11 @@ impl Queue {
             Verdict::Reject { why } => {
                 self.give_up(cx.now, (span, state), Reason::Rejected, why.as_ref())
             }
+            Verdict::Unsent => {
+                let mut before = state.with(Phase::Ready);
+                before.deliveries -= 1;
+                self.change(span, before);
+            }
             Verdict::Renew => {
                 let until = after_ms(cx.now, lock.ms.into());
                 let lock = Arc::new(Lock {

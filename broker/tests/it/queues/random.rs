@@ -203,6 +203,7 @@ impl World {
             3 => Verdict::Release {
                 after_ms: Some(9_500),
             },
+            4 => Verdict::Unsent,
             _ => Verdict::Accept,
         };
         let until = self.rig.deadline(9_500);
@@ -223,6 +224,10 @@ impl World {
         for at in (first..=last).filter(|_| unheld.is_none()) {
             match verdict {
                 Verdict::Release { after_ms } => self.release(at, after_ms.map(|_| until)),
+                Verdict::Unsent => {
+                    let one = self.open.get_mut(&at).unwrap();
+                    (one.deliveries, one.holder, one.until) = (one.deliveries - 1, None, None);
+                }
                 Verdict::Reject { .. } => {
                     self.counters.rejected += 1;
                     self.bury(at);
