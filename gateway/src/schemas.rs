@@ -55,6 +55,8 @@ pub(crate) struct Schemas {
     /// The topics that have a rule.
     checked: RefCell<Rc<[CheckedTopic]>>,
     handed: RefCell<Option<Handed>>,
+    /// The start of the machine at which lost records were last logged.
+    reported: Cell<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,17 +89,18 @@ impl Schemas {
             writing: Mutex::new(None),
             checked: RefCell::default(),
             handed: RefCell::default(),
+            reported: Cell::new(0),
         }
     }
 
-    /// Forgets everything, to read this topic from its start.
-    fn restart(&self, topic: Option<TopicId>) {
-        self.machine.take();
+    /// Forgets all but the highest ids, to read this topic from its start.
+    fn restart(&self, topic: Option<TopicId>, start: Offset) {
+        self.machine.borrow_mut().begin_anew(start.get());
         self.read_at.set(None);
         self.position.set(Position {
             topic,
             starts: self.position.get().starts + 1,
-            next: Offset::ZERO,
+            next: start,
         });
     }
 }
@@ -170,6 +173,17 @@ async fn hand_over(desk: &Desk) {
     let (Some(read_at), Ok(cores)) = (schemas.read_at.get(), desk.cores_as_broker()) else {
         return;
     };
+    // A table without the lost schemas would refuse good records for good. The cores keep their last one, or let producers retry.
+    let loss = schemas.machine.borrow().open_loss();
+    if let Some(why) = loss.filter(|_| schemas.mode == SchemaMode::Write) {
+        if schemas.reported.replace(schemas.position.get().starts) != schemas.position.get().starts
+        {
+            tracing::error!(
+                "the schema registry takes no changes, and the checks at produce get none: {why}"
+            );
+        }
+        return;
+    }
     let (position, topics) = (schemas.position.get(), Rc::clone(&schemas.checked.borrow()));
     // The old table lives until the cores have answered, so that none of them has to free it.
     let old = schemas.handed.take();

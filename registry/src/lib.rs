@@ -20,4 +20,4 @@ mod subject;
 
 pub use fault::Fault;
 pub use machine::{Body, Entry, Registry, Rights, Verdict};
-pub use request::{Call, Request, is_served};
+pub use request::{Call, Request, is_served, methods};

@@ -7,6 +7,7 @@
 
 mod content;
 mod deleting;
+mod loss;
 mod reading;
 mod records;
 mod registering;
@@ -62,6 +63,7 @@ pub struct Registry {
     /// The highest id that each context has ever had.
     highest_ids: BTreeMap<String, u32>,
     settings: BTreeMap<(Setting, String), Map<String, Value>>,
+    loss: loss::Loss,
     /// Bytes of all different schemas.
     bytes: usize,
     cache: RefCell<Cache>,

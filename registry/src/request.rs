@@ -93,6 +93,18 @@ pub fn is_served(path: &str) -> bool {
     )
 }
 
+/// The methods that a path allows, for an answer with the status 405.
+#[must_use]
+pub fn methods(path: &[&str]) -> Vec<&'static str> {
+    let path = match path {
+        ["contexts", _, rest @ ..] if !rest.is_empty() => rest,
+        path => path,
+    };
+    let all = ["GET", "POST", "PUT", "DELETE"].into_iter();
+    all.filter(|method| !matches!(action(method, path), Ok(None)))
+        .collect()
+}
+
 impl Request {
     /// Finds the operation.
     ///
@@ -107,9 +119,7 @@ impl Request {
             path => (DEFAULT.to_owned(), path),
         };
         let Some((action, named)) = action(call.method, path)? else {
-            let has_path = ["GET", "POST", "PUT", "DELETE"]
-                .iter()
-                .any(|method| !matches!(action(method, path), Ok(None)));
+            let has_path = !methods(call.path).is_empty();
             let message = format!(
                 "The registry has no {} /{}; docs/schemas.md lists its paths",
                 call.method,

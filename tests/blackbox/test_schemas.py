@@ -250,6 +250,40 @@ def test_nothing_is_registered_in_a_topic_that_loses_records(tmp_path, configs, 
         assert status == 422 and fix in answer["message"]
 
 
+def test_the_topic_loses_records_only_on_purpose_and_then_nothing_is_registered_until_that_is_accepted(tmp_path):
+    with Broker(tmp_path / "data", cores=1) as broker:
+        port = Http(broker.http)
+        create(broker, "kept", {"rapidmq.schema.value": "id"})
+        assert [register(port, "other", fixed(1)), register(port, "kept-value", fixed(2))] == [1, 2]
+        alter = lambda configs: port.ask("PATCH", "/v1/topics/_schemas", {"configs": configs})
+        harmful = [{"cleanup.policy": "compact,delete"}, {"cleanup.policy": None, "retention.ms": "0"}, {"rapidmq.durability": "memory"}]
+        for status, problem in [*map(alter, harmful), port.ask("DELETE", "/v1/topics/_schemas")]:
+            assert status >= 400 and "retention.ms=0" in problem["detail"], problem
+        for configs in {"retention.ms": "0"}, {"cleanup.policy": "delete", "retention.ms": "-1"}:
+            assert alter(configs)[0] == 200
+        assert port.ask("POST", "/v1/topics/_schemas/purge", {"before": "end", "after": "0"})[0] == 200
+        assert alter({"cleanup.policy": "compact"})[0] == 200
+
+        broker.kill()
+        port = Http(broker.start().http)
+        status, fault = port.ask("POST", "/subjects/new/versions", fixed(3))
+        assert status == 422 and "below offset 2" in fault["message"] and "IMPORT" in fault["message"]
+        # A producer with a lost id is asked to retry, and is not refused.
+        write = lambda: port.ask("POST", "/v1/topics/kept/records", b"\0\0\0\0\2xy")
+        assert write()[1]["code"] == "RMQ-8202"
+        assert port.ask("PUT", "/mode", {"mode": "IMPORT"})[0] == 200
+        assert register(port, "kept-value", {**fixed(2), "id": 2}) == 2
+        assert write()[1]["code"] == "RMQ-8202"
+        assert port.ask("PUT", "/mode?force=true", {"mode": "READWRITE"})[0] == 200
+        assert register(port, "new", fixed(3)) == 3
+        wait_until("the checks go on", lambda: write()[0] == 200, 60)
+
+        # A running broker does not go back even in a new topic.
+        assert alter({"retention.ms": "0"})[0] == 200 and port.ask("DELETE", "/v1/topics/_schemas")[0] < 300
+        wait_until("the schemas are gone", lambda: port.ask("GET", "/subjects")[1] == [], 60)
+        assert register(port, "new", fixed(4)) == 4
+
+
 def test_a_subject_has_the_rights_of_its_topic_and_changes_are_audited(tmp_path):
     with secured(tmp_path) as admin:
         writer, reader = admin.user("writer", "ALLOW WRITE topic:orders"), admin.user("reader", "ALLOW READ topic:orders")

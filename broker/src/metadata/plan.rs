@@ -28,6 +28,7 @@ use super::{Image, SIDE_PREFIX, TopicSpec, names, settings, views};
 use crate::config::BrokerConfig;
 
 pub mod alter;
+mod registry;
 
 pub use alter::plan_alter;
 
@@ -204,6 +205,9 @@ pub fn plan_delete(
         }
         if !is_enabled {
             return Err(MetadataError::DeletionDisabled);
+        }
+        if let Some(topic) = image.topic(id) {
+            registry::check_deletion(Lookup { image, config }, topic)?;
         }
         Ok(id)
     };

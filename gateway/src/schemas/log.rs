@@ -54,14 +54,14 @@ pub(super) async fn catch_up(desk: &Desk) -> Result<(), Problem> {
     }
     let topic = desk.topic(SCHEMAS_TOPIC).map(|topic| topic.id);
     if topic != schemas.position.get().topic {
-        schemas.restart(topic);
+        schemas.restart(topic, Offset::ZERO);
     }
     if let Some(topic) = topic {
         let before = schemas.position.get();
         let end = end_of(desk, topic).await?;
         if end < before.next && before.starts == schemas.position.get().starts {
             tracing::warn!(%end, read = %before.next, "the topic _schemas has lost records: the registry reads it again");
-            schemas.restart(Some(topic));
+            schemas.restart(Some(topic), Offset::ZERO);
         }
         let _turn = schemas.reading.lock().await;
         while let position = schemas.position.get()
@@ -108,21 +108,18 @@ pub(super) async fn pull(desk: &Desk, wait: Option<Duration>) -> Result<(), Prob
     let Reply::Partition(PartitionReply::Fetched(fetched)) = reply else {
         return Err(Ask::no_answer());
     };
-    let position = schemas.position.get();
-    match fetched {
-        _ if position.starts != from.starts => Ok(()),
-        Ok(fetched) => apply(desk, &fetched)
-            .map_err(|error| Problem::new(DAMAGED, format!("_schemas: {error}"))),
-        Err(ReadError::OutOfRange { log_start, .. }) if from.next < log_start => {
-            tracing::warn!(%log_start, "the topic _schemas has lost its start: set its cleanup.policy to compact");
-            schemas.position.set(Position {
-                next: position.next.max(log_start),
-                ..position
-            });
-            Ok(())
-        }
-        Err(error) => Err(error.into()),
+    let start = match &fetched {
+        _ if schemas.position.get().starts != from.starts => return Ok(()),
+        Ok(Fetched { log_start, .. }) | Err(ReadError::OutOfRange { log_start, .. }) => *log_start,
+        Err(_) => Offset::ZERO,
+    };
+    if start.get() > schemas.machine.borrow().start() {
+        // What this broker remembers must not differ from what a restarted one can read.
+        tracing::warn!(%start, "the topic _schemas has lost its start: set its cleanup.policy to compact");
+        schemas.restart(Some(topic), start);
+        return Ok(());
     }
+    apply(desk, &fetched?).map_err(|error| Problem::new(DAMAGED, format!("_schemas: {error}")))
 }
 
 fn apply(desk: &Desk, fetched: &Fetched) -> Result<(), BatchError> {

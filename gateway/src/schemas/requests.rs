@@ -62,6 +62,14 @@ impl Dialect {
     }
 }
 
+/// The methods that a path of the registry allows, for a 405 response.
+pub(crate) fn methods(path: &str) -> String {
+    let path = path.strip_prefix(OWN_PREFIX).unwrap_or(path);
+    let segments = Vec::from_iter(path.split('/').filter(|segment| !segment.is_empty()));
+    let all = registry::methods(&segments).join(", ");
+    all.replace("GET", "GET, HEAD")
+}
+
 /// Answers a request.
 ///
 /// # Errors
@@ -76,11 +84,14 @@ pub(crate) async fn serve(
     } else {
         CONFLUENT_JSON
     };
+    let uri = request.uri().clone();
     match (carry_out(visitor, dialect, request).await, dialect) {
         (Ok(Body::Json(value)), _) => Answer::new(form, value.to_string()).counted(&visitor.desk),
         (Ok(Body::Text(text)), _) => Answer::new(form, text).counted(&visitor.desk),
         (Err(Refusal::Problem(problem)), _) => Err(problem),
-        (Err(Refusal::Fault(fault)), Dialect::Confluent) => Ok(answer(&fault)),
+        (Err(Refusal::Fault(fault)), Dialect::Confluent) => {
+            Ok(answer(&fault).allowing(methods(uri.path())))
+        }
         (Err(Refusal::Fault(fault)), Dialect::Own) => {
             let kind = match fault.status() {
                 400 => BAD_BODY,

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use serde_json::{Map, Value, json};
 
 use super::content::Content;
+use super::loss::ACCEPTED_START;
 use super::{Entry, Found, Place, Registry, Sight, Version};
 use crate::limits::{CONTEXTS_MAX, NAME_BYTES_MAX, REGISTRY_BYTES_MAX, SETTINGS_MAX, VERSIONS_MAX};
 use crate::request::Setting;
@@ -49,11 +50,13 @@ impl Registry {
             .get("keytype")
             .and_then(Value::as_str)
             .unwrap_or_default();
-        if kind == "NOOP" && subject::split(&subject).1 != HIGHEST_ID {
+        if kind == "NOOP" && subject::split(&subject).1 != HIGHEST_ID && subject != ACCEPTED_START {
             return Ok(());
         }
         let is_small = value.is_none_or(|value| value.len() <= SETTING_BYTES_MAX);
+        // Karapace deletes a key with an empty value.
         let value = value
+            .filter(|value| !value.is_empty())
             .map(serde_json::from_slice::<Object>)
             .transpose()
             .map_err(|_| "its value is no JSON object")?;
@@ -62,6 +65,9 @@ impl Registry {
                 self.put((subject.into(), number(&named, "version")?), key, &value)?
             }
             ("SCHEMA", None) => drop(self.take(&(subject.into(), number(&named, "version")?))),
+            ("NOOP", Some(value)) if subject == ACCEPTED_START => {
+                self.loss.accepted = value.get("start").and_then(Value::as_u64).unwrap_or(0);
+            }
             ("NOOP", Some(value)) => {
                 self.note_id(subject::context(&subject), number(&value, "id")?)?
             }
@@ -235,7 +241,7 @@ fn schema_key((subject, version): &Place) -> Vec<u8> {
     .into_bytes()
 }
 
-fn key(kind: &str, subject: &str) -> Vec<u8> {
+pub(super) fn key(kind: &str, subject: &str) -> Vec<u8> {
     let subject = json!(Some(subject).filter(|subject| !subject.is_empty()));
     format!(r#"{{"keytype":"{kind}","subject":{subject},"magic":0}}"#).into_bytes()
 }

@@ -83,9 +83,17 @@ impl<'a> Case<'a> {
             Setting::Config => self.plan_config(own.cloned().unwrap_or_default())?,
             Setting::Mode => self.plan_mode().map(|mode| [mode.clone(), mode])?,
         };
-        let entry = (own != Some(&stored))
-            .then(|| records::setting_entry(setting, self.subject, Some(stored)));
-        Ok((answer.into(), entry.into_iter().collect()))
+        let is_open = stored.get("mode").is_some_and(|mode| mode == MODES[0]);
+        let mut entries = if is_open {
+            self.accept_loss()
+        } else {
+            Vec::new()
+        };
+        entries.extend(
+            (own != Some(&stored))
+                .then(|| records::setting_entry(setting, self.subject, Some(stored))),
+        );
+        Ok((answer.into(), entries))
     }
 
     pub(super) fn reset(&self, setting: Setting) -> Result<(Value, Vec<Entry>), Fault> {
@@ -254,7 +262,8 @@ impl<'a> Case<'a> {
             Mode::ReadOnly => Err(Fault::not_permitted(format!(
                 "{scope} is in read-only mode; set the mode READWRITE first"
             ))),
-            Mode::ReadWrite | Mode::Import => Ok(()),
+            Mode::ReadWrite => self.check_loss(),
+            Mode::Import => Ok(()),
         }
     }
 }

@@ -52,6 +52,15 @@ impl Rig {
         self.log.push(entry);
     }
 
+    /// A broker judges a request and dies. Its batch is in the log or not, and the client hears nothing.
+    fn crash_in(&mut self, (address, body): (&str, &str), batches_kept: usize) {
+        let length = self.log.len();
+        self.ask("POST", address, body).ok();
+        let mut log = std::mem::take(self).log;
+        log.truncate(length + batches_kept);
+        log.into_iter().for_each(|entry| self.write(entry));
+    }
+
     /// A restart after a compaction that has also dropped the tombstones.
     fn compact_and_restart(&mut self) {
         let log = std::mem::take(self).log;
@@ -78,7 +87,8 @@ fn contains(found: &Value, wanted: &Value) -> bool {
 
 #[test]
 fn each_conversation_gets_its_answers_and_survives_compaction() {
-    for paragraph in include_str!("conversations.txt").split("\n\n") {
+    let paragraphs = include_str!("conversations.txt").split("\n\n");
+    for paragraph in paragraphs.chain([include_str!("karapace.txt")]) {
         let mut rig = Rig::default();
         for line in paragraph.lines().filter(|line| !line.starts_with('#')) {
             let (asked, wanted) = line.split_once(" -> ").unwrap_or((line, ""));
@@ -87,7 +97,7 @@ fn each_conversation_gets_its_answers_and_survives_compaction() {
             if method == "=" {
                 rig.write((
                     address.into(),
-                    Some(body.to_owned()).filter(|body| !body.is_empty()),
+                    Some(body.trim_matches('"').to_owned()).filter(|_| !body.is_empty()),
                 ));
                 continue;
             }
@@ -340,6 +350,43 @@ fn imports_count_towards_the_bounds_of_a_list_and_of_the_programs() {
     assert_eq!((schemas.len(), with_program.count()), (33, 16));
 }
 
+#[test]
+fn after_a_loss_no_id_is_chosen_until_an_operator_accepts_it() {
+    let mut rig = Rig::default();
+    rig.ask("POST", "/subjects/a/versions", "<int>").unwrap();
+    rig.ask("POST", "/subjects/b/versions", "<long>").unwrap();
+    rig.log.clear();
+    rig.registry.begin_anew(2);
+    let open = r#"{"mode":"READWRITE"}"#;
+    for address in ["/mode", "/mode/c?force=true"] {
+        rig.ask("PUT", address, open).unwrap();
+        assert_eq!(
+            rig.ask("POST", "/subjects/c/versions", "<float>"),
+            Err(42205)
+        );
+    }
+    rig.ask("PUT", "/mode?force=true", r#"{"mode":"IMPORT"}"#)
+        .unwrap();
+    rig.ask(
+        "POST",
+        "/subjects/a/versions",
+        r#"{"schema":"\"int\"","id":1}"#,
+    )
+    .unwrap();
+    assert!(rig.registry.open_loss().is_some());
+    rig.ask("PUT", "/mode?force=true", open).unwrap();
+
+    // Another broker has never seen the id 2.
+    let after = |start| {
+        let mut other = Rig::default();
+        other.registry.begin_anew(start);
+        rig.log.iter().for_each(|entry| other.write(entry.clone()));
+        let answer = other.ask("POST", "/subjects/c/versions", "<float>");
+        answer.map(|answer| answer["id"].clone())
+    };
+    assert_eq!([after(2), after(3)], [Ok(json!(3)), Err(42205)]);
+}
+
 /// Each reads the ones before it.
 const TYPES: [&str; 4] = ["int", "long", "float", "double"];
 
@@ -425,12 +472,13 @@ impl Model {
 }
 
 #[test]
-fn random_requests_with_compactions_and_restarts_agree_with_a_model() {
-    let steps = 20_000;
+fn random_requests_with_compactions_and_crashes_agree_with_a_model() {
+    let steps = std::env::var_os("TEST_REGISTRY_STEPS");
+    let steps: u64 = steps.map_or(20_000, |steps| steps.to_str().unwrap().parse().unwrap());
     let (mut rig, mut model, mut prng) = (Rig::default(), Model::default(), Prng::new(23));
     for step in 0..steps {
         let (subject, number, flag) = (prng.below(3), 1 + prng.below(4), prng.chance(1, 2));
-        let (found, wanted) = match prng.below(20) {
+        let (found, wanted) = match prng.below(21) {
             0..6 => {
                 let kind = usize::try_from(number - 1).unwrap();
                 (
@@ -465,6 +513,16 @@ fn random_requests_with_compactions_and_restarts_agree_with_a_model() {
                         r#"{"compatibility":"NONE"}"#,
                     ),
                     Ok(json!({})),
+                )
+            }
+            18 => {
+                let kind = usize::try_from(number - 1).unwrap();
+                let address = format!("/subjects/{subject}/versions");
+                rig.crash_in((&address, &format!("<{}>", TYPES[kind])), flag.into());
+                flag.then(|| model.register(subject, kind));
+                (
+                    rig.ask("GET", "/schemas?deleted=true", ""),
+                    Ok(model.listed()),
                 )
             }
             _ => {

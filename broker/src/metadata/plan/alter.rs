@@ -154,6 +154,7 @@ fn plan_topic(
     views::check_no_view_configs(&after)?;
     views::check_views_of(lookup.image, topic, &after)?;
     check_together(lookup, &after)?;
+    super::registry::check_configs(lookup, topic, &after)?;
     Ok(planned)
 }
 
