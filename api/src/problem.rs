@@ -430,6 +430,10 @@ problems! {
     VIEW = "RMQ-8451" 409 "the topic is a view",
         "a view has no log of its own; it only shows records of its source",
         "send the request to the source, which `rapidmq topic describe NAME` names";
+    /// A reader with `slow=disconnect` has fallen behind.
+    TOO_SLOW = "RMQ-8551" 409 "the reader is too far behind",
+        "it asked with slow=disconnect to be ended then",
+        "read on from its cursor with slow=wait, or begin at the end; a larger `behind` allows more";
 }
 
 /// One occurrence of a problem.

@@ -19,6 +19,7 @@ pub(crate) mod metered;
 )]
 #[path = "grpc/generated/rapidmq.v1.rs"]
 mod proto;
+mod queues;
 
 use std::pin::{Pin, pin};
 use std::rc::Rc;
@@ -40,7 +41,7 @@ use model::limits::http::{
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
 use tonic::service::Routes;
@@ -61,7 +62,7 @@ use proto::{
 /// Every message and service, for clients that ask for them.
 const DESCRIPTOR: &[u8] = include_bytes!("grpc/generated/descriptor.bin");
 
-/// How often a listening client is checked for a disconnect.
+/// How often the call of a client that only listens is checked for tasks that still run.
 const LEFT_PAUSE: Duration = Duration::from_millis(200);
 
 /// Bytes of a health check, which needs no login and names one service.
@@ -218,11 +219,9 @@ async fn handle_requests(talk: Rc<Talk>, mut questions: mpsc::Receiver<String>) 
     let left = Rc::downgrade(&talk);
     drop(talk);
     while let Some(talk) = left.upgrade() {
-        if talk.is_left() {
+        if timeout(LEFT_PAUSE, talk.left()).await.is_ok() {
             return talk.end();
         }
-        drop(talk);
-        sleep(LEFT_PAUSE).await;
     }
 }
 

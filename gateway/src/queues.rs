@@ -6,6 +6,7 @@
 //! Source: docs/design/gateway.md#queues.
 
 pub(crate) mod changing;
+mod holds;
 mod receipt;
 pub(crate) mod settling;
 mod stalls;
@@ -145,9 +146,13 @@ impl Queue {
 
 /// The name of a group's queue on one partition.
 pub(crate) fn key(topic: &TopicView, partition: PartitionId, group: &str) -> QueueKey {
+    key_in(topic.id, partition, group)
+}
+
+fn key_in(topic: TopicId, partition: PartitionId, group: &str) -> QueueKey {
     QueueKey {
         group: Arc::from(group),
-        topic: TopicKey::Id(topic.id),
+        topic: TopicKey::Id(topic),
         partition,
     }
 }

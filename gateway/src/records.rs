@@ -7,6 +7,7 @@
 //! Source: docs/design/gateway.md#records.
 
 pub(crate) mod conditions;
+mod conflation;
 mod following;
 mod hub;
 mod lens;

@@ -367,6 +367,9 @@ fn methods(path: &str) -> String {
     if health::find_probe(path).is_some() {
         return "GET, HEAD".to_owned();
     }
+    if Dialect::of(path).is_some() {
+        return registry::methods(path);
+    }
     let here = ROUTES
         .iter()
         .filter(|route| names_in(route.path, path).is_some());

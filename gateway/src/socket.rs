@@ -1,12 +1,13 @@
 //! `GET /v1/socket`: everything over one connection.
 //!
-//! Owns: conversations in JSON: records against credit, commits, writes, values that are watched.
+//! Owns: conversations in JSON: records and queues against credit, commits, writes, values that are watched.
 //! Never: sends more records than the client granted; has an operation of its own: it asks those of HTTP.
 //! Invariants: every answer carries the number of its question; a subscription ends with `done` or a problem.
 //! Source: docs/design/gateway.md#records, docs/design/gateway.md#grpc; RFC 6455.
 
 mod replay;
 mod subscription;
+mod work;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -31,7 +32,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use tokio::sync::mpsc::{self, Sender};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::{AbortHandle, spawn_local};
 use tokio::time::{Instant, sleep_until};
 use tokio_tungstenite::WebSocketStream;
@@ -70,6 +71,10 @@ struct Question {
     commit: Option<Commit>,
     #[serde(default)]
     produce: Option<Produce>,
+    #[serde(default)]
+    take: Option<work::Work>,
+    #[serde(default)]
+    settle: Option<work::Settle>,
     /// An HTTP path whose response is sent whenever it changes.
     #[serde(default)]
     watch: Option<String>,
@@ -268,9 +273,9 @@ impl Talk {
         Arc::clone(&self.asking).acquire_owned().await.ok()
     }
 
-    /// Whether the client has stopped receiving.
-    pub(crate) fn is_left(&self) -> bool {
-        self.answers.is_closed()
+    /// Waits until the client has stopped receiving.
+    pub(crate) async fn left(&self) {
+        self.answers.closed().await;
     }
 
     /// Ends all tasks of the client.
@@ -298,6 +303,7 @@ impl Talk {
             question.credit.inspect(|more| subscription.grant(*more));
             replay::steer(subscription, question.steer.as_deref());
         }
+        let verdicts = question.settle.as_ref().map(|_| self.announce_verdicts());
         if question.cancel
             && let Some((_, task)) = self.running.borrow_mut().remove(&id)
         {
@@ -309,13 +315,19 @@ impl Talk {
                     .ok()
             });
         }
-        if question.subscribe.is_none() && question.watch.is_none() {
+        if question.subscribe.is_none() && question.watch.is_none() && question.take.is_none() {
             spawn_local(async move {
                 let _turn = turn;
-                self.answer(question).await;
+                self.answer(question, verdicts).await;
             });
             return;
         }
+        self.begin(question, turn);
+    }
+
+    /// Begins a subscription, a worker or a watch.
+    fn begin(self: Rc<Self>, question: Question, turn: Option<OwnedSemaphorePermit>) {
+        let id = question.id;
         if self.running.borrow().len() >= SUBSCRIPTIONS_MAX
             || self.running.borrow().contains_key(&id)
         {
@@ -341,7 +353,10 @@ impl Talk {
                         .await
                 }
                 (None, Some(path)) => talk.watch(id, &path).await,
-                (None, None) => Ok(()),
+                (None, None) => match question.take {
+                    Some(work) => Box::pin(talk.work(id, work, &own)).await,
+                    None => Ok(()),
+                },
             };
             if let Err(problem) = ended {
                 talk.refuse(Some(id), &problem).await;
@@ -370,7 +385,7 @@ impl Talk {
     }
 
     /// Handles a request with a single response.
-    async fn answer(&self, question: Question) {
+    async fn answer(&self, question: Question, verdicts: Option<Vec<watch::Receiver<()>>>) {
         let id = question.id;
         let answered = match (question.produce, question.commit) {
             (Some(produce), _) => {
@@ -384,8 +399,12 @@ impl Talk {
                 self.ask((&Method::POST, &address), body).await
             }
             (None, Some(commit)) => self.commit(&commit).await,
-            (None, None) => return,
+            (None, None) => match question.settle {
+                Some(settle) => self.settle(settle).await,
+                None => return,
+            },
         };
+        drop(verdicts);
         let told = match answered {
             Ok(answer) => {
                 self.send_message(Some(id), "answer", answer.trim_end())

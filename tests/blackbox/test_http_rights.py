@@ -12,8 +12,9 @@ from broker import ROOT, wait_until
 from https import PASSWORD, Https, basic, bearer, entry, secured
 
 DOCUMENT = json.loads((ROOT / "gateway/src/openapi.json").read_text())
-ROUTES = [(method.upper(), path, operation["x-needs"]) for path, methods in DOCUMENT["paths"].items()
-          for method, operation in methods.items() if not path.startswith("/health/")]
+# The registry has Confluent's errors, and ours below a prefix.
+ROUTES = [(method.upper(), "/v1/registry" * ("Schemas" in operation["tags"]) + path.replace("{version}", "1").replace("ids/{id}", "ids/1"), operation["x-needs"])
+          for path, methods in DOCUMENT["paths"].items() for method, operation in methods.items() if not path.startswith("/health/")]
 RIGHTS = {right for *_, needs in ROUTES for right in re.split(" or | and ", needs)} - {"login"}
 # A user's grants, and the rights that follow on the cluster and on names that begin with `ours`.
 USERS = {
@@ -50,16 +51,21 @@ def address(path, name):
 
 
 def check_every_route(client, rights):
-    """An unknown parameter is looked at right after the rights, so an allowed request gets 400 and changes nothing."""
+    """An unknown parameter is looked at right after the rights, so an allowed request gets 400 and changes nothing.
+
+    The registry takes any parameter. It has no subjects here, and a change has no body.
+    """
     connection = client.connect()
 
     def ask(method, path):
         connection.request(method, path, headers=client.headers)
-        return json.dumps(json.load(connection.getresponse()) | {"request": 0})
+        answer = json.load(connection.getresponse())
+        return json.dumps(answer | {"request": 0} if isinstance(answer, dict) else answer)
 
     for method, path, needs in ROUTES:
         if needs == "login" or any(set(way.split(" and ")) <= set(rights.split(", ")) for way in needs.split(" or ")):
-            assert "RMQ-1001" in ask(method, address(path, "ours") + "?probe"), (method, path)
+            answer = ask(method, address(path, "ours") + "?probe")
+            assert "RMQ-6" not in answer if path.startswith("/v1/registry") else "RMQ-1001" in answer, (method, path)
             continue
         there, missing = (ask(method, address(path, name)) for name in ("ours", "ours-missing"))
         assert "RMQ-6003" in there and there == missing.replace("-missing", ""), (method, path)

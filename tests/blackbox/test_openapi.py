@@ -34,6 +34,10 @@ include-operation-id = ["listKeys", "getKey", "putKey", "deleteKey"]
 parameters = { "path.topic" = "table" }
 
 [[operations]]
+include-operation-id = ["findSchema", "listVersions", "getVersion", "getVersionText", "listReferrers", "testSchemaAgainst"]
+parameters = { "path.subject" = "orders-value" }
+
+[[operations]]
 include-operation-id = "deleteGroup"
 parameters = { "path.group" = "obsolete" }
 """
@@ -50,6 +54,7 @@ def test_every_operation_does_what_the_document_says(tmp_path):
             assert port.ask("POST", f"/v1/groups/{group}/offsets", {"to": "start", "topics": ["orders"]})[0] == 200
         assert port.ask("PATCH", "/v1/queues/orders/billing", {"dead_letters": "dlq.orders"})[0] == 200
         assert port.ask("POST", "/v1/queues/orders/billing/start", {"at": "start"})[0] == 200
+        assert port.ask("POST", "/subjects/orders-value/versions", {"schema": '"string"'})[0] == 200
         command = [pathlib.Path(sys.executable).with_name("schemathesis"), "--config-file", rules, "run"]
         command += [f"http://{broker.http}/openapi.json", "--checks", "all", "--max-examples", "15"]
         command += [] if explores else ["--seed", "1"]

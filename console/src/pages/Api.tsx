@@ -21,6 +21,7 @@ const examples: Record<string, unknown> = {
   NewTopic: { name: 'orders', partitions: 3, configs: { 'retention.ms': 3600000 } }, TopicChanges: { configs: { 'retention.ms': 3600000 } },
   Acl: { principal: 'User:anna', operation: 'READ', type: 'topic', name: 'orders' }, NewToken: { ttl: '30d', roles: ['consumer'] },
   QueueRules: { dead_letters: 'dlq.orders', backoff: '1s' }, QueueStart: { at: 'start' }, Verdicts: { accept: [] }, Replay: { append: false },
+  NewSchema: { schema: '"string"' }, NewSchemaConfig: { compatibility: 'BACKWARD' }, SchemaMode: { mode: 'READWRITE' },
   Move: { to: '@-1h' }, Purge: { before: 'end', after: '10m' }, NewRecords: { records: [{ key: 'k', value: { px: 101.5 } }] }, Settings: { 'log.retention.ms': '604800000' },
 }
 

@@ -14,9 +14,10 @@ use serde_json::{Map, Value, json};
 use super::proto::stream_request::Ask;
 use super::proto::stream_response::Answer;
 use super::proto::{
-    Acks, FetchRequest, FetchResponse, Header, Problem, ProduceResponse, Record, Stored,
+    Acks, FetchRequest, FetchResponse, Header, Missed, Problem, ProduceResponse, Record, Stored,
     StreamRequest, StreamResponse,
 };
+use super::queues;
 use crate::answer::problem_json;
 use crate::query::encode;
 
@@ -67,6 +68,8 @@ pub(super) fn wishes(request: &FetchRequest) -> Vec<(&'static str, String)> {
         ("cursor", request.cursor.clone()),
         ("partitions", partitions.collect::<Vec<_>>().join(",")),
         ("filter", request.filter.clone()),
+        ("slow", request.slow.clone()),
+        ("behind", request.behind.clone()),
         (
             "max",
             if request.max == 0 {
@@ -105,11 +108,11 @@ fn small(value: &Value) -> i32 {
     i32::try_from(number(value)).unwrap_or(0)
 }
 
-fn text(value: &Value) -> String {
+pub(super) fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-fn items<'v>(value: &'v Value, name: &str) -> impl Iterator<Item = &'v Value> {
+pub(super) fn items<'v>(value: &'v Value, name: &str) -> impl Iterator<Item = &'v Value> {
     value[name].as_array().into_iter().flatten()
 }
 
@@ -144,6 +147,16 @@ pub(super) fn fetched(answer: &Value) -> FetchResponse {
         records: records.collect(),
         next: text(&answer["next"]),
         records_gone: answer["records_gone"].as_u64().unwrap_or(0),
+        missed: items(answer, "missed").map(missed).collect(),
+    }
+}
+
+fn missed(missed: &Value) -> Missed {
+    Missed {
+        partition: small(&missed["partition"]),
+        first: number(&missed["first"]),
+        last: number(&missed["last"]),
+        records: missed["records"].as_u64().unwrap_or(0),
     }
 }
 
@@ -178,6 +191,8 @@ pub(super) fn question(question: StreamRequest) -> Value {
         Some(Ask::Steer(order)) => ("steer", json!(order)),
         Some(Ask::Credit(credit)) => ("credit", json!(credit)),
         Some(Ask::Cancel(is_over)) => ("cancel", json!(is_over)),
+        Some(Ask::Take(take)) => ("take", queues::take(&take)),
+        Some(Ask::Settle(settle)) => ("settle", queues::settle(&settle)),
         Some(Ask::Commit(commit)) => {
             let place =
                 json!({ "group": commit.group, "topic": commit.topic, "cursor": commit.cursor });
@@ -216,13 +231,13 @@ pub(super) fn question(question: StreamRequest) -> Value {
 
 /// Whether a value of a record is too long to be there.
 pub(super) fn is_cut(answer: &Value) -> bool {
+    items(answer, "records").any(has_cut)
+}
+
+pub(super) fn has_cut(record: &Value) -> bool {
     let is_cut = |value: &Value| value["type"] == "cut";
-    items(answer, "records").any(|record| {
-        let mut headers = items(record, "headers");
-        is_cut(&record["key"])
-            || is_cut(&record["value"])
-            || headers.any(|one| is_cut(&one["value"]))
-    })
+    let mut headers = items(record, "headers");
+    is_cut(&record["key"]) || is_cut(&record["value"]) || headers.any(|one| is_cut(&one["value"]))
 }
 
 /// An answer of a socket.
@@ -236,6 +251,10 @@ pub(super) fn answer(text_of_it: &[u8]) -> StreamResponse {
         )))
     } else if value.get("page").is_some() {
         Answer::Records(fetched(&value["page"]))
+    } else if value.get("taken").is_some() {
+        Answer::Taken(queues::taken(&value["taken"]))
+    } else if value["answer"].get("settled").is_some() {
+        Answer::Settled(queues::settled(&value["answer"]))
     } else if value["answer"].get("results").is_some() {
         Answer::Stored(stored(&value["answer"]))
     } else if value.get("answer").is_some() {

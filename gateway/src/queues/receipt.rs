@@ -9,10 +9,11 @@ use std::sync::Arc;
 
 use api::Problem;
 use api::problem::BUSY;
+use api::queue::Acquired;
 use model::ids::PartitionId;
 use model::offset::Offset;
 
-/// The worker of one `take`. Its number is random, so that nobody can settle the records of another.
+/// A member in one partition. Its number is random, so that nobody can settle the records of another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Worker(u64);
 
@@ -40,6 +41,19 @@ pub(super) struct Receipt {
 }
 
 impl Receipt {
+    /// The receipts of a hand-out, by offset.
+    pub(super) fn all(worker: Worker, partition: PartitionId, acquired: &Acquired) -> Vec<Self> {
+        let receipts = acquired.ranges.iter().flat_map(|range| {
+            (range.first.get()..=range.last.get()).map(|offset| Self {
+                worker,
+                partition,
+                offset: Offset::new(offset),
+                deliveries: range.deliveries,
+            })
+        });
+        receipts.collect()
+    }
+
     /// Reads `9f3a1c0b77d2e4a1.0.17.1`.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let mut parts = text.splitn(4, '.');

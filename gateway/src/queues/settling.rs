@@ -8,9 +8,9 @@
 use std::collections::BTreeMap;
 
 use api::Problem;
-use api::metadata::TopicView;
 use api::problem::{BAD_BODY, CONTRADICTION, Kind};
 use api::queue::{QueueCommand, QueueError, QueueReply, Settle, Settlement, Strictness, Verdict};
+use model::ids::TopicId;
 use model::limits::http::RECORDS_MAX;
 use model::limits::queue::WHY_BYTES_MAX;
 use model::time::words::duration_ms;
@@ -18,7 +18,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::receipt::Receipt;
-use super::{key, send_all};
+use super::{key_in, send_all};
 use crate::answer::{Answer, problem_json};
 use crate::ask::Ask;
 use crate::cores::Cores;
@@ -54,7 +54,7 @@ pub(crate) async fn settle(ask: Ask) -> Result<Answer, Problem> {
     }
     let verdicts = ask.body_as::<Verdicts>()?.by_receipt()?;
     let count = verdicts.len();
-    let refused = settle_all(&*ask.visitor.cores()?, (&topic, ask.name(1)), verdicts).await;
+    let refused = settle_all(&*ask.visitor.cores()?, (topic.id, ask.name(1)), verdicts).await;
     if let Some((_, problem)) = refused.first().filter(|_| refused.len() == count) {
         return Err(problem.clone());
     }
@@ -112,7 +112,7 @@ impl Verdicts {
 /// Settles each record whose lock still holds, and gives the others.
 pub(super) async fn settle_all(
     cores: &Cores,
-    (topic, group): (&TopicView, &str),
+    (topic, group): (TopicId, &str),
     verdicts: BTreeMap<Receipt, Verdict>,
 ) -> Vec<(Receipt, Problem)> {
     let verdicts: Vec<(Receipt, Verdict)> = verdicts.into_iter().collect();
@@ -130,7 +130,7 @@ pub(super) async fn settle_all(
             verdict: verdict.clone(),
         });
         Some(QueueCommand::Settle(Settle {
-            queue: key(topic, first.partition, group),
+            queue: key_in(topic, first.partition, group),
             member: first.worker.member(),
             ranges: ranges.collect(),
             strictness: Strictness::EachRange,

@@ -5,6 +5,8 @@
 //! Invariants: with `json=text` no digit of a number is lost, whatever reads the answer.
 //! Source: docs/design/gateway.md#records.
 
+use std::sync::Arc;
+
 use api::Problem;
 use api::problem::BAD_PARAMETER;
 use model::batch::{BatchInfo, Record};
@@ -13,6 +15,7 @@ use model::ids::PartitionId;
 use model::offset::Offset;
 use serde_json::Value;
 
+use super::conflation::Replaced;
 use super::value::{self, Form};
 use crate::query::Query;
 use crate::topics;
@@ -24,6 +27,8 @@ pub(crate) struct Lens {
     form: Form,
     /// A key that is equal for identical lenses.
     pub(super) name: String,
+    /// Records that a slow reader does not get. A page with any is not shared.
+    pub(super) replaced: Arc<Replaced>,
 }
 
 /// A rendered record with its sort key.
@@ -61,7 +66,13 @@ impl Lens {
         let filter = Filter::parse_search(query.get("filter").unwrap_or_default())
             .map_err(|error| Problem::new(BAD_PARAMETER, format!("the filter is wrong {error}")))?;
         let name = format!("{form:?} {}", query.get("filter").unwrap_or_default());
-        Ok(Self { filter, form, name })
+        let replaced = Arc::default();
+        Ok(Self {
+            filter,
+            form,
+            name,
+            replaced,
+        })
     }
 
     /// Whether a record is wanted.
@@ -82,7 +93,9 @@ impl Lens {
         record: &Record<'_>,
         batch: &BatchInfo,
     ) -> Option<Found> {
-        if !self.takes(partition, record, batch) {
+        if self.replaced.has(partition, record.offset(batch))
+            || !self.takes(partition, record, batch)
+        {
             return None;
         }
         let (time, offset) = (record.timestamp(batch), record.offset(batch));

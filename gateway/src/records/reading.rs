@@ -5,6 +5,7 @@
 //! Invariants: records are in the order of their times, those of one partition in the order of their offsets.
 //! Source: docs/design/gateway.md#records.
 
+mod slow;
 pub(crate) mod snapshot;
 
 use std::cell::OnceCell;
@@ -50,6 +51,8 @@ pub(crate) const PARAMETERS: &[&str] = &[
     "json",
     "max",
     "wait",
+    "slow",
+    "behind",
 ];
 
 /// The default number of records per response.
@@ -101,6 +104,8 @@ pub(crate) struct Reading {
     is_part: bool,
     /// Partition that is read first, so that busy ones do not keep the others waiting for ever.
     turn: usize,
+    /// What happens if the reader falls behind; without it the reader reads on.
+    pace: Option<Box<slow::Pace>>,
 }
 
 /// A page of records and the next cursor.
@@ -109,6 +114,8 @@ pub(crate) struct Page {
     pub(super) next: String,
     gone: u64,
     damaged: u64,
+    /// What a slow reader does not get, each as JSON.
+    missed: Vec<String>,
     /// The page as a server-sent event, built on first use.
     event: OnceCell<Bytes>,
 }
@@ -122,11 +129,11 @@ pub(crate) async fn read(ask: Ask) -> Result<Answer, Problem> {
     if ask.accepts(EVENTS) {
         return Ok(following::follow(ask, reading, None));
     }
-    let mut page = reading.next(&ask.desk).await?;
+    let mut page = reading.next_paced(&ask.desk).await?;
     let wait = wait(&ask)?;
     if page.is_empty() && !wait.is_zero() {
         reading.wait(wait).await?;
-        page = reading.next(&ask.desk).await?;
+        page = reading.next_paced(&ask.desk).await?;
     }
     if ask.accepts(NDJSON) {
         let lines = page.records.iter().map(|record| format!("{record}\n"));
@@ -138,7 +145,7 @@ pub(crate) async fn read(ask: Ask) -> Result<Answer, Problem> {
 impl Page {
     /// Whether there is nothing to send.
     pub(crate) const fn is_empty(&self) -> bool {
-        self.records.is_empty() && self.gone == 0 && self.damaged == 0
+        self.records.is_empty() && self.gone == 0 && self.damaged == 0 && self.missed.is_empty()
     }
 
     /// As a server-sent event.
@@ -161,9 +168,13 @@ impl Page {
             0 => String::new(),
             damaged => format!(r#","undecodable":{damaged}"#),
         };
+        let missed = match self.missed.join(",") {
+            none if none.is_empty() => none,
+            some => format!(r#","missed":[{some}]"#),
+        };
         let records = self.records.join(",");
         format!(
-            r#"{{"records":[{records}],"next":"{}"{gone}{damaged}}}"#,
+            r#"{{"records":[{records}],"next":"{}"{gone}{damaged}{missed}}}"#,
             self.next
         )
     }
@@ -185,6 +196,7 @@ impl Reading {
             lens: Arc::new(Lens::read(&ask.query)?),
             is_part: ask.query.get("partitions").is_some() || place(ask).is_some_and(is_part),
             turn: ask.turn(),
+            pace: slow::Pace::read(&ask.query)?,
             visitor: Rc::clone(&ask.visitor),
             cores,
             topic,
@@ -217,6 +229,9 @@ impl Reading {
         // A shared page never passes the guard under this reader's name.
         self.visitor
             .require(Operation::Read, Resource::Topic(&self.topic.name))?;
+        if let Some(page) = self.next_if_slow(desk).await? {
+            return Ok(Rc::new(page));
+        }
         let wishes = format!("{} {}", self.max, self.lens.name);
         let question = (self.topic.id.to_string(), write(&self.cursor), wishes);
         if let Some(page) = desk.hub.find_page(&question) {
@@ -573,6 +588,7 @@ fn take_page(cursor: &mut Cursor, parts: BTreeMap<PartitionId, Part>, max: usize
         next: write(cursor),
         gone,
         damaged,
+        missed: Vec::new(),
         event: OnceCell::new(),
     }
 }

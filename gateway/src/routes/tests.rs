@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use api::access::Resource;
 use api::problem::KINDS;
 use serde_json::Value;
 
@@ -33,7 +34,8 @@ fn names(parameters: &Value, place: &str) -> Vec<String> {
 fn the_document_for_programs_has_every_path_with_its_parameters_and_rights() {
     let document = openapi::parsed();
     let mut described = BTreeMap::new();
-    for (path, methods) in document["paths"].as_object().unwrap() {
+    let paths = document["paths"].as_object().unwrap().iter();
+    for (path, methods) in paths.filter(|(path, _)| !registry::is_served(path)) {
         for (method, operation) in methods.as_object().unwrap() {
             let mut pattern = path.clone();
             for name in names(&operation["parameters"], "path") {
@@ -53,6 +55,60 @@ fn the_document_for_programs_has_every_path_with_its_parameters_and_rights() {
     let probes =
         health::PROBES.map(|(path, _)| ((path.to_owned(), "GET".to_owned()), (Vec::new(), None)));
     assert_eq!(described, served.chain(probes).collect());
+}
+
+#[test]
+fn the_document_has_each_path_of_the_registry_with_its_methods_and_rights() {
+    let document = openapi::parsed();
+    // Every path that the words of the registry can form. Contexts repeat them all.
+    let words = "subjects schemas compatibility config mode contexts types guids ids schema versions referencedby 1";
+    let (mut served, mut open) = (Vec::new(), vec![Vec::new()]);
+    while let Some(path) = open.pop() {
+        let methods = registry::methods(&path);
+        let is_name = |at: usize| {
+            let mut other = path.clone();
+            other[at] = "1";
+            path[at] != "1" && !registry::methods(&other).is_empty()
+        };
+        if !path.is_empty() && !methods.is_empty() && !(1..path.len()).any(is_name) {
+            served.push(path.clone());
+        }
+        let is_known = path.len() < 2 || registry::is_served(path[0]) && path[0] != "contexts";
+        if is_known && path.len() < 5 {
+            open.extend(words.split(' ').map(|word| [&path[..], &[word]].concat()));
+        }
+    }
+    let mut described = Vec::new();
+    let paths = document["paths"].as_object().unwrap().iter();
+    for (path, operations) in paths.filter(|(path, _)| registry::is_served(path)) {
+        let parts = path.split('/').skip(1);
+        let path = Vec::from_iter(parts.map(|part| if part.starts_with('{') { "1" } else { part }));
+        let methods = registry::methods(&path);
+        assert_eq!(methods.len(), operations.as_object().unwrap().len());
+        for method in methods {
+            let (path, query) = (&path[..], &[]);
+            let request = registry::Request::parse(registry::Call {
+                method,
+                path,
+                query,
+            })
+            .unwrap();
+            let need = request.need().map(|(operation, resource)| match resource {
+                Resource::Cluster => format!("{operation} cluster"),
+                _ => format!("{operation} topic"),
+            });
+            let said = &operations[method.to_lowercase()]["x-needs"];
+            assert_eq!(
+                said,
+                need.as_deref().unwrap_or("login"),
+                "{method} {path:?}"
+            );
+        }
+        described.push(path);
+    }
+    served.sort();
+    described.sort();
+    assert_eq!(described, served);
 }
 
 #[test]

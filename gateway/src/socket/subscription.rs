@@ -7,14 +7,16 @@
 //! Source: docs/design/gateway.md#records.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use api::Problem;
 use serde_json::Value;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use super::{Subscribe, Talk, said};
+use crate::either::{Either, either};
 use crate::query::encode;
 use crate::records::Reading;
 use crate::{routes, untaken};
@@ -30,6 +32,8 @@ pub(super) struct Subscription {
     pub(super) credit: Cell<u64>,
     /// Tells of more credit, or of an order.
     pub(super) more: Notify,
+    /// It has a receiver for each settling that is under way.
+    pub(super) verdicts: watch::Sender<()>,
 }
 
 impl Subscription {
@@ -45,7 +49,7 @@ impl Subscription {
         self.more.notify_one();
     }
 
-    async fn wait(&self) -> usize {
+    pub(super) async fn wait(&self) -> usize {
         while self.credit.get() == 0 {
             self.more.notified().await;
         }
@@ -66,21 +70,18 @@ impl Talk {
         wanted: Subscribe,
         subscription: &Rc<Subscription>,
     ) -> Result<(), Problem> {
-        let wishes = wanted.wishes.iter().map(|(name, wish)| {
-            let text = match wish {
-                Value::String(text) => text.clone(),
-                other => other.to_string(),
-            };
-            format!("{}={}", encode(name), encode(&text))
-        });
-        let wishes = wishes.collect::<Vec<_>>().join("&");
+        let wishes = parameters(&wanted.wishes);
         let address = format!("/v1/topics/{}/records?{wishes}", encode(&wanted.topic));
         let to = (&hyper::Method::GET, address.as_str());
         let (_, ask) = routes::inside(&self.visitor, to, String::new())?;
         let mut reading = Reading::begin(&ask).await?;
         let mut is_placed = false;
         loop {
-            reading.bound(subscription.wait().await);
+            let credit = match either(subscription.wait(), reading.overdue(&self.desk)).await {
+                Either::First(credit) => credit,
+                Either::Second(problem) => return Err(problem),
+            };
+            reading.bound(credit);
             // A page is read when there is room for it: a client may leave many subscriptions untaken.
             let Ok(room) = self.answers.reserve().await else {
                 return Ok(());
@@ -98,4 +99,16 @@ impl Talk {
             reading.wait_shared(&self.desk, WAIT).await;
         }
     }
+}
+
+/// The fields of a message as the parameters of an address.
+pub(super) fn parameters(wishes: &BTreeMap<String, Value>) -> String {
+    let wishes = wishes.iter().map(|(name, wish)| {
+        let text = match wish {
+            Value::String(text) => text.clone(),
+            other => other.to_string(),
+        };
+        format!("{}={}", encode(name), encode(&text))
+    });
+    wishes.collect::<Vec<_>>().join("&")
 }

@@ -95,6 +95,12 @@ pub struct FetchRequest {
     /// value.px>100 key:u-42 -test
     #[prost(string, tag = "7")]
     pub filter: ::prost::alloc::string::String,
+    /// What happens to a reader that is too far behind: wait (the default), newest, skip or disconnect.
+    #[prost(string, tag = "8")]
+    pub slow: ::prost::alloc::string::String,
+    /// How far that is in one partition: a number of records, or an age such as 5s. 1000 without it.
+    #[prost(string, tag = "9")]
+    pub behind: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Replay {
@@ -126,13 +132,97 @@ pub struct FetchResponse {
     /// Records that retention took before they were read.
     #[prost(uint64, tag = "3")]
     pub records_gone: u64,
+    /// Records that were left out because the reader is slow.
+    #[prost(message, repeated, tag = "4")]
+    pub missed: ::prost::alloc::vec::Vec<Missed>,
+}
+/// So many records from `first` to `last` were left out.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Missed {
+    #[prost(int32, tag = "1")]
+    pub partition: i32,
+    #[prost(int64, tag = "2")]
+    pub first: i64,
+    #[prost(int64, tag = "3")]
+    pub last: i64,
+    #[prost(uint64, tag = "4")]
+    pub records: u64,
+}
+/// Works on a queue. What it holds is free again when it is cancelled, or when the call ends.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TakeRequest {
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// The group's lock time without it.
+    #[prost(uint32, tag = "3")]
+    pub lock_ms: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TakeResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub deliveries: ::prost::alloc::vec::Vec<Delivery>,
+    #[prost(uint32, tag = "2")]
+    pub lock_ms: u32,
+    /// Why records are missing now. The take goes on.
+    #[prost(message, optional, tag = "3")]
+    pub problem: ::core::option::Option<Problem>,
+}
+/// A locked record.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Delivery {
+    #[prost(message, optional, tag = "1")]
+    pub record: ::core::option::Option<Record>,
+    #[prost(string, tag = "2")]
+    pub receipt: ::prost::alloc::string::String,
+    /// Counts from 1.
+    #[prost(uint32, tag = "3")]
+    pub count: u32,
+}
+/// Verdicts, each with its receipts.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SettleRequest {
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "3")]
+    pub accept: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "4")]
+    pub release: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "5")]
+    pub reject: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "6")]
+    pub renew: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The pause of the released records; the group's back-off without it.
+    #[prost(uint32, optional, tag = "7")]
+    pub after_ms: ::core::option::Option<u32>,
+    /// Why records are rejected.
+    #[prost(string, tag = "8")]
+    pub reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SettleResponse {
+    /// So many are durably settled.
+    #[prost(uint32, tag = "1")]
+    pub settled: u32,
+    #[prost(message, repeated, tag = "2")]
+    pub refused: ::prost::alloc::vec::Vec<Refused>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Refused {
+    #[prost(string, tag = "1")]
+    pub receipt: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub problem: ::core::option::Option<Problem>,
 }
 /// A question; its answers have the same id.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StreamRequest {
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "stream_request::Ask", tags = "2, 3, 20, 4, 5, 6")]
+    #[prost(oneof = "stream_request::Ask", tags = "2, 3, 20, 4, 5, 6, 7, 8")]
     pub ask: ::core::option::Option<stream_request::Ask>,
 }
 /// Nested message and enum types in `StreamRequest`.
@@ -154,6 +244,11 @@ pub mod stream_request {
         Produce(super::ProduceRequest),
         #[prost(bool, tag = "6")]
         Cancel(bool),
+        /// Locked records come against credit.
+        #[prost(message, tag = "7")]
+        Take(super::TakeRequest),
+        #[prost(message, tag = "8")]
+        Settle(super::SettleRequest),
     }
 }
 /// A place for a group without members.
@@ -170,7 +265,7 @@ pub struct Commit {
 pub struct StreamResponse {
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "stream_response::Answer", tags = "2, 3, 4, 5, 6")]
+    #[prost(oneof = "stream_response::Answer", tags = "2, 3, 4, 5, 6, 7, 8")]
     pub answer: ::core::option::Option<stream_response::Answer>,
 }
 /// Nested message and enum types in `StreamResponse`.
@@ -189,6 +284,10 @@ pub mod stream_response {
         /// Why it ended: cancelled, stopping, or complete after a replay.
         #[prost(string, tag = "6")]
         Done(::prost::alloc::string::String),
+        #[prost(message, tag = "7")]
+        Taken(super::TakeResponse),
+        #[prost(message, tag = "8")]
+        Settled(super::SettleResponse),
     }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

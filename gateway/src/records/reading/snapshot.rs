@@ -89,6 +89,7 @@ fn begin(ask: &Ask) -> Result<Reading, Problem> {
         lens: Arc::new(Lens::read(&ask.query)?),
         is_part,
         turn: ask.turn(),
+        pace: None,
     })
 }
 
