@@ -28,9 +28,9 @@ USERS = {
     "producer": (["producer"], "WRITE topic, DESCRIBE topic"),
     "consumer": (["consumer"], "READ topic, DESCRIBE topic, READ group, DESCRIBE group"),
     "auditor": (["auditor"], "DESCRIBE topic, DESCRIBE_CONFIGS topic, DESCRIBE group, DESCRIBE cluster, DESCRIBE_CONFIGS cluster, READ __audit"),
-    "operator": (["operator"], "ALTER topic, DESCRIBE topic, DESCRIBE_CONFIGS topic, DESCRIBE group, DESCRIBE cluster, "
+    "operator": (["operator"], "ALTER topic, ALTER_CONFIGS topic, DESCRIBE topic, DESCRIBE_CONFIGS topic, DESCRIBE group, DESCRIBE cluster, "
                                "ALTER_CONFIGS group, DESCRIBE_CONFIGS cluster, ALTER_CONFIGS cluster"),
-    "chaos": (["chaos"], "ALTER topic, DESCRIBE topic, DESCRIBE_CONFIGS topic, DESCRIBE group, DESCRIBE cluster, "
+    "chaos": (["chaos"], "ALTER topic, ALTER_CONFIGS topic, DESCRIBE topic, DESCRIBE_CONFIGS topic, DESCRIBE group, DESCRIBE cluster, "
                          "ALTER_CONFIGS group, DESCRIBE_CONFIGS cluster, ALTER_CONFIGS cluster, role chaos"),
     "admin": (["admin", "DENY ALL topic:*"], ", ".join(RIGHTS)),
 }
