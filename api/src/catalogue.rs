@@ -32,6 +32,9 @@ pub trait Catalogue: Send + Sync {
     /// The topics that this mirror fills.
     fn mirrored(&self, mirror: &str) -> Vec<MirroredTopic>;
 
+    /// Whether a topic drops records with a repeated id.
+    fn drops_duplicates(&self, topic: &TopicKey) -> bool;
+
     /// The topics that take dead letters, in name order.
     fn dead_letter_topics(&self) -> Vec<TopicView>;
 

@@ -196,6 +196,9 @@ pub enum AppendError {
     /// The condition of the append could not be judged.
     #[error(transparent)]
     Index(IndexError),
+    /// With [`crate::partition::Scrutiny::Exact`]: one offset cannot stand for these records. Nothing was stored.
+    #[error("some of the records repeat earlier ids; fix: send them apart from the new ones")]
+    PartlyRepeated,
     /// The topic checks schemas, and the core must hear from the registry first.
     #[error(
         "the broker is looking the schema up; if this lasts, check that it has an HTTP port and that _schemas has a leader"

@@ -133,6 +133,9 @@ pub struct TopicView {
     pub source: Option<Box<crate::view::Source>>,
 }
 
+/// The topic config with the time for which a repeated `rmq-id` is dropped.
+pub const DEDUP_WINDOW: &str = "rapidmq.dedup.window.ms";
+
 /// Answer to `Command::Metadata`; topics in the order asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetadataView {

@@ -154,6 +154,9 @@ pub enum Scrutiny {
     Header,
     /// The records are decompressed up to this size, and a wrong header is corrected.
     Records(usize),
+    /// As `Header`, for a writer that must know the offset of each record. Its batch is never thinned: see
+    /// [`AppendError::PartlyRepeated`].
+    Exact,
 }
 
 /// Which records a reader may see.
@@ -346,6 +349,8 @@ pub enum HeaderFound {
     Right,
     /// It was wrong, and was corrected.
     Corrected,
+    /// The batch was not stored, because the log has all its ids. The offset is that of the first copy.
+    Repeated,
 }
 
 /// The buffers that hold the records, in order. The usual single buffer needs no allocation.

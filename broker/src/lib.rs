@@ -13,6 +13,7 @@ pub mod config;
 pub mod controller;
 pub mod coordinator;
 pub mod deadlines;
+pub mod dedup;
 pub mod delay;
 pub mod errand;
 pub mod group;

@@ -12,6 +12,7 @@ mod catalogue;
 pub mod codec;
 pub mod configs;
 mod decoys;
+mod dedup;
 mod duties;
 mod goals;
 mod headers;

@@ -39,7 +39,9 @@ pub struct Partition {
     pub is_internal: bool,
     /// Whether only a mirror writes to it.
     pub is_mirrored: bool,
-    /// Present if its topic has ever acted on headers, so that its log may hold hidden records.
+    /// Whether a producer's batch cannot enter it now: it is mirrored, or its ids are being loaded.
+    pub is_closed: bool,
+    /// Present if its topic has ever acted on headers or dropped duplicates, so that its log may hold hidden records.
     pub hidden: Option<hidden::HiddenRun>,
     /// Present generation of leadership.
     pub leader_epoch: LeaderEpoch,

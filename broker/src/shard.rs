@@ -19,6 +19,7 @@ mod dead_letters;
 mod delays;
 mod departures;
 mod directory;
+mod duplicates;
 mod elections;
 mod errands;
 mod fetch;
@@ -213,6 +214,10 @@ enum Due {
     Unlisting(BrokerId),
     /// Queues have work.
     Queues,
+    /// Partitions that load their ids have their turns.
+    IdLoads,
+    /// Expired ids are freed.
+    IdSweep,
     /// A lock, a pause or a wait ends in the queues of this log.
     Queue(LogId),
     /// Something that waits in a partition may be due.
@@ -240,6 +245,7 @@ pub struct Shard {
     /// Leaders that another broker knows, while no controller answers.
     routes: Option<Arc<Routes>>,
     departures: Departures,
+    duplicates: Box<duplicates::Duplicates>,
     directory: Directory,
     peers: Peers,
     groups: Host<Groups>,
@@ -324,6 +330,7 @@ impl Shard {
             views: views::Views::default(),
             routes: None,
             departures: Departures::default(),
+            duplicates: Box::default(),
             proposals: Proposals::default(),
             producer_ids: ProducerIds::default(),
             quotas: Rc::new(quotas),
@@ -509,6 +516,7 @@ impl Shard {
     // Inside `handle`, its many arms cost every other input registers (perf/ratchet).
     #[inline(never)]
     fn handle_timeout(&mut self, now: Now) -> Result<(), Fatal> {
+        let mut has_id_loads = false;
         let mut has_delays = false;
         let mut has_keys = false;
         let mut has_views = false;
@@ -526,6 +534,8 @@ impl Shard {
                 Due::PeerRound => self.begin_peer_round(),
                 Due::Verdict(broker) => self.end_wait(broker),
                 Due::Unlisting(broker) => self.unlist(broker),
+                Due::IdLoads => has_id_loads = true,
+                Due::IdSweep => self.sweep_ids(now),
                 Due::Queues => self.serve_queues(now),
                 Due::Queue(log) => self.expire_queue_timer(log),
                 Due::Delay(log) => self.expire_delay(log),
@@ -536,6 +546,9 @@ impl Shard {
                 Due::Views => has_views = true,
                 Due::Stop => self.begin_stop(now),
             }
+        }
+        if has_id_loads {
+            self.run_id_loads(now);
         }
         if has_delays {
             self.run_delays(now);

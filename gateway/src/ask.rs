@@ -37,6 +37,8 @@ pub(crate) struct Ask {
     pub(crate) content_type: String,
     /// Headers for the record that the body is.
     pub(crate) headers: Vec<(String, String)>,
+    /// What makes the repetition of a write harmless.
+    pub(crate) idempotency_key: Option<String>,
     /// The position at which an interrupted stream resumes.
     pub(crate) last_event: String,
     /// The condition of a write.

@@ -278,11 +278,14 @@ impl Records for RecordsService {
         &self,
         request: Request<ProduceRequest>,
     ) -> Result<Response<ProduceResponse>, Status> {
+        let key = request.metadata().get(crate::records::IDEMPOTENCY_KEY);
+        let key = key.map(|key| crate::query::encode(key.to_str().unwrap_or_default()));
         let (door, request) = (Door::of(&request)?, request.into_inner());
         let address = format!(
-            "{}?acks={}",
+            "{}?acks={}{}",
             messages::address(&request.topic),
-            messages::acks(request.acks)
+            messages::acks(request.acks),
+            key.map_or_else(String::new, |key| format!("&idempotency_key={key}"))
         );
         let body = messages::records(request.records).to_string();
         let answer = door.ask(Method::POST, address, body).await?;

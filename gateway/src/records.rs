@@ -10,6 +10,7 @@ pub(crate) mod conditions;
 mod conflation;
 mod following;
 mod hub;
+mod ids;
 mod lens;
 mod reading;
 mod replaying;
@@ -24,6 +25,7 @@ use serde_json::value::RawValue;
 use value::Form;
 
 pub(crate) use hub::Hub;
+pub(crate) use ids::HEADER as IDEMPOTENCY_KEY;
 pub(crate) use lens::Lens;
 pub(crate) use reading::{ANSWER_BYTES, Cursor, wait, write as write_cursor};
 pub(crate) use reading::{PARAMETERS as READ, Reading, UNPACKED_BYTES_MAX, fetch, parse, read};

@@ -181,6 +181,10 @@ async fn serve(
         accept: text(&head.headers, ACCEPT).to_ascii_lowercase(),
         content_type: text(&head.headers, CONTENT_TYPE).to_ascii_lowercase(),
         headers: of_record(&head.headers),
+        idempotency_key: head
+            .headers
+            .get(records::IDEMPOTENCY_KEY)
+            .map(|key| key.to_str().unwrap_or_default().to_owned()),
         last_event: text(&head.headers, HeaderName::from_static("last-event-id")),
         if_match: condition(&head.headers, IF_MATCH),
         if_none_match: condition(&head.headers, IF_NONE_MATCH),
@@ -266,6 +270,7 @@ pub(crate) fn inside(
         accept: JSON.to_owned(),
         content_type: JSON.to_owned(),
         headers: Vec::new(),
+        idempotency_key: None,
         last_event: String::new(),
         if_match: None,
         if_none_match: None,

@@ -262,6 +262,7 @@ pub(crate) fn append(error: &AppendError) -> Code {
         AppendError::Batch(error) => batch(error),
         AppendError::InvalidRecord(_)
         | AppendError::KeylessRecords(_)
+        | AppendError::PartlyRepeated
         | AppendError::WrongSchema { .. }
         | AppendError::KeyConflict { .. }
         | AppendError::Index(_)

@@ -47,7 +47,7 @@ impl Trust {
     /// Records the result of an inspection.
     pub(crate) fn learn(&mut self, header: HeaderFound) {
         match header {
-            HeaderFound::Believed => {}
+            HeaderFound::Believed | HeaderFound::Repeated => {}
             HeaderFound::Right => self.proofs = PROOFS.min(self.proofs + 1),
             HeaderFound::Corrected => self.lose(),
         }

@@ -370,6 +370,26 @@ pub mod replay {
     pub const COUNT_TIME_MAX: Duration = Duration::from_secs(10);
 }
 
+/// Bounds of deduplication.
+pub mod dedup {
+    /// Bytes of an id.
+    pub const ID_BYTES_MAX: usize = 128;
+    /// The longest window, ms.
+    pub const WINDOW_MS_MAX: i64 = 3_600_000;
+    /// Ids of one partition, 47 bytes each in a busy one.
+    pub const IDS_MAX: usize = 1_000_000;
+    /// Ids of one generation: they just fill a hash table of 65,536 places, which grows in less than a millisecond.
+    pub const GENERATION_IDS_MAX: usize = 57_344;
+    /// Bytes of all ids of one core.
+    pub const CORE_BYTES_MAX: usize = 64 << 20;
+    /// How far the largest timestamp of a batch with ids may lie before its arrival, ms. Most producers are quicker.
+    pub const STAMP_SLACK_MS: i64 = 1_000;
+    /// Bytes of log that a new leader reads for the ids of one partition. Its producers wait meanwhile.
+    pub const LOAD_BYTES_MAX: u64 = 1 << 30;
+    /// Bytes of log that one core reads for ids in one round. A larger batch is read whole.
+    pub const ROUND_BYTES_MAX: usize = 256 << 10;
+}
+
 /// Delayed records and schedules (ADR-0053).
 pub mod delay {
     /// Bytes of the value of an instruction header. A line of cron that lists every minute fits.

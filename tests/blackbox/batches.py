@@ -38,7 +38,7 @@ def batch(payload, records=1, codec=0, **lies):
     covered = struct.pack(">hiqqqhii", fields["attributes"], fields["last_delta"], fields["base_timestamp"],
                           fields["max_timestamp"], fields["producer"], fields["epoch"], fields["sequence"],
                           fields["count"]) + payload
-    crc = lies.get("crc", calc_crc32c(covered))
+    crc = lies["crc"] if "crc" in lies else calc_crc32c(covered)
     tail = struct.pack(">ibI", fields["leader_epoch"], fields["magic"], crc) + covered
     return struct.pack(">qi", fields["base_offset"], lies.get("length", len(tail))) + tail
 

@@ -53,6 +53,13 @@ def test_records_are_the_same_bytes_through_every_door(port, made, client):
     assert not client.Fetch(messages.FetchRequest(topic="doors", cursor=read.next)).records
 
 
+def test_a_repeated_write_with_a_key_gets_the_first_offset(port, made, client):
+    assert port.ask("POST", "/v1/topics", {"name": "once", "partitions": 1, "configs": {"rapidmq.dedup.window.ms": 3_600_000}})[0] == 201
+    request = made[0].ProduceRequest(topic="once", records=[made[0].Record(value=b"v")])
+    stored = [client.Produce(request, metadata=[("idempotency-key", key)]).results[0] for key in ("a&b", "a", "a&b")]
+    assert [(one.offset, one.timestamp_ms > 0) for one in stored] == [(0, True), (1, True), (0, False)]
+
+
 def test_more_large_writes_than_there_are_turns_do_not_block_each_other(made, client):
     request = made[0].ProduceRequest(topic="burst", records=[made[0].Record(value=b"x" * 200_000)])
     client.Produce(request)

@@ -77,6 +77,7 @@ impl From<&AppendError> for &'static Kind {
             AppendError::Batch(_)
             | AppendError::InvalidRecord(_)
             | AppendError::KeylessRecords(_)
+            | AppendError::PartlyRepeated
             | AppendError::WrongSchema { .. }
             | AppendError::InvalidTimestamp { .. }
             | AppendError::OutOfOrder { .. }

@@ -179,9 +179,12 @@ fn each_record(
     mut check: impl FnMut(&Record<'_>) -> Result<(), String>,
 ) -> Result<(), AppendError> {
     let mut scratch = Vec::new();
-    for (index, record) in Records::open(batch, info, &mut scratch)?.enumerate() {
+    for record in Records::open(batch, info, &mut scratch)? {
+        let record = record?;
+        // Duplicates may be gone, and the client counts them too.
+        let index = record.offset_delta;
         let refused = |why| AppendError::InvalidRecord(format!("record {index}: {why}"));
-        check(&record?).map_err(refused)?;
+        check(&record).map_err(refused)?;
     }
     Ok(())
 }

@@ -8,7 +8,7 @@
 use bytes::Bytes;
 use model::batch::parked::wait_of;
 use model::batch::{Record, Records, Stage};
-use model::instructions::{MISSED, PARKED_AT, PASS, SCHEDULE, Wait, is_waiting_header};
+use model::instructions::{ID, MISSED, PARKED_AT, PASS, SCHEDULE, Wait, is_waiting_header};
 
 use super::{Stored, Turn};
 
@@ -25,9 +25,13 @@ pub(super) struct Message {
 
 impl Message {
     pub(super) fn of(record: &Record<'_>) -> Self {
+        // The id of a schedule is not that of its occurrences, which another topic would take for duplicates.
+        let mut names = record.headers.map(|(name, _)| name);
+        let is_schedule = names.any(|name| name == SCHEDULE.as_bytes());
         let is_kept = |(name, _): &(&[u8], Option<&[u8]>)| {
             let is_ours = [PARKED_AT, MISSED, PASS].map(str::as_bytes).contains(name);
-            !is_ours && !is_waiting_header(name)
+            let is_shared_id = is_schedule && *name == ID.as_bytes();
+            !is_ours && !is_shared_id && !is_waiting_header(name)
         };
         let copy = Bytes::copy_from_slice;
         let headers = record.headers.filter(is_kept);

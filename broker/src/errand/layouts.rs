@@ -161,10 +161,10 @@ enums! {
     Answer { 0 Declined, 1 Unknown, 2 Reply(one) }
     Outcome { 0 Aborted, 1 Committed }
     Acks { 0 None, 1 Leader, 2 All }
-    Scrutiny { 0 Header, 1 Records(one) }
+    Scrutiny { 0 Header, 1 Records(one), 2 Exact }
     Isolation { 0 ReadUncommitted, 1 ReadCommitted, 2 Stored }
     OffsetQuery { 0 Latest, 1 Earliest, 2 MaxTimestamp, 3 AtTimestamp(one) }
-    HeaderFound { 0 Believed, 1 Right, 2 Corrected }
+    HeaderFound { 0 Believed, 1 Right, 2 Corrected, 3 Repeated }
     PartitionCommand {
         0 Append(one), 1 Fetch(one), 2 CancelFetch { topic, partition, ticket }, 3 ListOffset(one),
         4 DeleteRecords(one), 5 EndTransaction(one), 6 Key(one), 18 Delay(one), 24 AppendIf(one); _ => NO_LAYOUT
@@ -204,6 +204,7 @@ enums! {
         4 KeylessRecords(one), 5 InvalidTimestamp { timestamp, records }, 6 OutOfOrder { expected, got },
         7 ProducerFenced, 8 Transaction(one), 9 InternalTopic, 10 NotEnoughReplicas, 11 NotEnoughReplicasAfterAppend,
         12 CoordinatorFenced, 13 TimedOut, 14 StoredBytes, 15 Mirrored, 16 DiskFull, 17 KeyConflict { newest }, 18 Index(one),
+        27 PartlyRepeated,
         35 Conflict { end }, 36 SchemaPending, 37 WrongSchema { why, records };
         Self::Batch(error) => Self::InvalidRecord(error.to_string())
     }

@@ -435,6 +435,7 @@ impl Step {
         let mut configs = change::changed(&topic.configs, wanted, base)?;
         super::views::check_no_view_configs(&configs)?;
         super::headers::keep_mark(topic, &mut configs);
+        super::dedup::keep_mark(topic, &mut configs);
         // Replacing all configs must neither open a mirrored topic for writers nor forget a chosen factor.
         for key in [mirrors::MARK, FACTOR_MARK] {
             if let Some(mark) = topic.configs.get(key) {

@@ -55,6 +55,12 @@ impl Catalogue for Image {
         topics.collect()
     }
 
+    fn drops_duplicates(&self, topic: &TopicKey) -> bool {
+        self.resolve(topic)
+            .and_then(|topic| topic.dedup_window_ms())
+            > Some(0)
+    }
+
     fn dead_letter_topics(&self) -> Vec<TopicView> {
         let topics = self.by_name.values().filter(|topic| {
             let value = topic.configs.get("errors.deadletterqueue.group.enable");

@@ -142,8 +142,13 @@ impl Values<'_> {
             .text("min.cleanable.dirty.ratio")
             .parse()
             .unwrap_or(0.5);
+        // A new leader reads the ids of the window from the log.
+        let ids_ms = match self.u64(api::metadata::DEDUP_WINDOW) {
+            0 => 0,
+            window_ms => window_ms + limits::dedup::STAMP_SLACK_MS.unsigned_abs(),
+        };
         Compaction {
-            min_lag_ms: self.u64("min.compaction.lag.ms"),
+            min_lag_ms: self.u64("min.compaction.lag.ms").max(ids_ms),
             max_lag_ms: self.u64("max.compaction.lag.ms"),
             dirty_ppm: millionths(share),
             tombstones_ms: self.u64("delete.retention.ms"),

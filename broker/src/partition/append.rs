@@ -166,7 +166,7 @@ impl AppendRules {
         })
     }
 
-    fn check_size(&self, info: &BatchInfo) -> Result<(), AppendError> {
+    pub(crate) fn check_size(&self, info: &BatchInfo) -> Result<(), AppendError> {
         if info.bytes > self.batch_bytes_max {
             let limit = self.batch_bytes_max;
             return Err(AppendError::TooLarge {

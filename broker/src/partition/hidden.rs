@@ -88,7 +88,8 @@ fn sift(fetched: &mut Fetched, from: Offset, work: &mut usize) -> Offset {
         {
             debug_assert!(info.len() <= rest.len(), "the store reads whole batches");
             reached = info.end_offset();
-            if matches!(info.stage, Stage::Ordinary | Stage::Published) {
+            let is_plain = matches!(info.stage, Stage::Ordinary | Stage::Published);
+            if is_plain && !is_passed(rest, &info, from) {
                 plain += info.len();
                 continue;
             }
@@ -98,6 +99,7 @@ fn sift(fetched: &mut Fetched, from: Offset, work: &mut usize) -> Offset {
             let batch = piece.split_to(info.len());
             scratch.clear();
             match visible(&batch, &info, from, &mut scratch) {
+                _ if is_plain => {}
                 Ok(Retained::All) => shown.push(batch),
                 Ok(Retained::Some(rest)) => shown.push(rest.freeze()),
                 Ok(Retained::None) | Err(_) => {}
@@ -110,4 +112,14 @@ fn sift(fetched: &mut Fetched, from: Offset, work: &mut usize) -> Offset {
     fetched.bytes = shown.iter().map(bytes::Bytes::len).sum();
     fetched.records = shown;
     reached
+}
+
+/// Whether a batch ends with gaps, and a reader at `from` has all its records. Some clients would ask for it again and again.
+fn is_passed(batch: &[u8], info: &BatchInfo, from: Offset) -> bool {
+    if info.base_offset >= from || info.records > info.last_offset_delta {
+        return false;
+    }
+    let mut scratch = Vec::new();
+    let records = model::batch::Records::open(batch, info, &mut scratch);
+    records.is_ok_and(|mut all| all.all(|one| one.is_ok_and(|one| one.offset(info) < from)))
 }

@@ -275,7 +275,8 @@ impl Queue {
         let has_room = self.window.sums().leaving < 4 * DEAD_LETTERS_MAX;
         let letter = Letter {
             reason,
-            at_ms: now.wall.as_millis(),
+            // A record that was put back may die again while the clock shows the same time.
+            at_ms: now.wall.as_millis() ^ (self.ledger.next_write << 44).cast_signed(),
             write: self.ledger.next_write,
             why: why.filter(|_| has_room).map(shortened),
             client: state

@@ -59,7 +59,7 @@ pub(super) struct Lock {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Letter {
     pub(super) reason: Reason,
-    /// When the record was given up, ms since 1970.
+    /// When the record was given up, ms since 1970, with the number of `write` in the upper 20 bits. It makes the id unique.
     pub(super) at_ms: i64,
     /// The write that makes this state durable.
     pub(super) write: u64,

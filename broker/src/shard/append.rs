@@ -12,7 +12,9 @@ use api::metadata::TopicKey;
 use api::partition::{Acks, Append, Appended, HeaderFound, Scrutiny};
 use api::{Origin, PartitionReply};
 use bytes::BytesMut;
-use model::batch::{BatchInfo, clear_log_append_time, stamp_log_append_time, stamp_max_timestamp};
+use model::batch::{
+    BatchInfo, Stage, clear_log_append_time, stamp_log_append_time, stamp_max_timestamp,
+};
 use model::ids::{PartitionId, TopicPartition};
 use model::offset::Offset;
 use model::time::Now;
@@ -86,11 +88,14 @@ impl Shard {
         {
             return self.refuse_append(origin, error);
         }
-        match self.place(now, candidate) {
-            Ok(placed) if self.peers.is_active && self.directory.replicated(log).is_some() => {
+        match self.place(now, origin, candidate) {
+            Ok(None) => {}
+            Ok(Some(placed))
+                if self.peers.is_active && self.directory.replicated(log).is_some() =>
+            {
                 self.await_replicas(now, log, &placed, (origin, acks, timeout_ms));
             }
-            Ok(placed) => self.answer_or_park(log, placed, (origin, acks)),
+            Ok(Some(placed)) => self.answer_or_park(log, placed, (origin, acks)),
             Err(error) => self.refuse_append(origin, error),
         }
     }
@@ -166,15 +171,22 @@ impl Shard {
             })
     }
 
-    fn place(&mut self, now: Now, mut candidate: Candidate) -> Result<Placed, AppendError> {
+    /// `None` if the partition is closed, and the batch has been held or refused.
+    fn place(
+        &mut self,
+        now: Now,
+        origin: Origin,
+        mut candidate: Candidate,
+    ) -> Result<Option<Placed>, AppendError> {
         let log = candidate.log;
         let partition = self.directory.get_mut(log);
         let partition = partition.ok_or(PartitionError::NotLeader)?;
         if partition.is_internal {
             return Err(AppendError::InternalTopic);
         }
-        if partition.is_mirrored {
-            return Err(AppendError::Mirrored);
+        if partition.is_closed {
+            self.hold_for_ids(now, log, (origin, candidate, None));
+            return Ok(None);
         }
         if candidate.info.is_log_append_time {
             // The topic, not the producer, decides the timestamp type.
@@ -194,7 +206,7 @@ impl Shard {
             .inherited
             .admit(&self.store, now, log, &candidate.info);
         if let Some(placed) = find_again(&self.store, verdict, &candidate, header)? {
-            return Ok(placed);
+            return Ok(Some(placed));
         }
         if let Some(rule) = partition.rules.schemas
             && let Err(error) = self.schemas.check(now, partition.tp, rule, examined)
@@ -211,9 +223,8 @@ impl Shard {
         }
         let log_append_time = candidate.stamp_time(now, partition.rules.time, judged)?;
         if judged.has_instructions {
-            let topic = (&self.store, &*self.image, partition.tp.topic);
-            let (batch, info) = (&mut candidate.batch, &mut candidate.info);
-            self.delays.admit(topic, (now, log), batch, info)?;
+            let found = (came, log_append_time, header);
+            return self.place_instructed(now, candidate, found).map(Some);
         }
         let Candidate { batch, info, .. } = candidate;
         debug_assert!(!info.is_control, "clients write no markers");
@@ -228,6 +239,82 @@ impl Shard {
         partition.traffic.appended_bytes += came;
         self.meters.appended_records.add(u64::from(info.records));
         self.meters.appended.add(came);
+        Ok(Some(Placed {
+            base_offset: appended.base_offset,
+            last_offset: appended.last_offset,
+            log_append_time,
+            header,
+            bounds: appended.bounds,
+        }))
+    }
+
+    /// The end of [`Self::place`] for a batch with instructions or ids, which came with so many bytes. It has an append of its
+    /// own, because an id may be remembered only after that has succeeded.
+    #[cold]
+    fn place_instructed(
+        &mut self,
+        now: Now,
+        mut candidate: Candidate,
+        (came, log_append_time, header): (u64, Option<i64>, HeaderFound),
+    ) -> Result<Placed, AppendError> {
+        let (log, sent) = (candidate.log, candidate.info);
+        let partition = self.directory.get_mut(log);
+        let partition = partition.ok_or(PartitionError::NotLeader)?;
+        let mut verdict = None;
+        if let Some(ids) = self.duplicates.ids(log) {
+            let found = ids.judge((&self.store, log), now.instant, (&candidate.batch, &sent))?;
+            if candidate.scrutiny == Scrutiny::Exact && !found.is_uniform(&sent) {
+                return Err(AppendError::PartlyRepeated);
+            }
+            if let Some(first) = found.repeated(&sent).filter(|_| sent.producer.is_none()) {
+                self.meters.duplicates.add(found.duplicates());
+                return repeated(&self.store, log, first);
+            }
+            if let Some(rest) = found.thinned(&candidate.batch, &sent)? {
+                (candidate.info, candidate.batch) = (BatchInfo::parse_header(&rest)?, rest);
+                partition.rules.check_size(&candidate.info)?;
+            }
+            let wall_ms = self.store.trusted_wall_ms(now);
+            found.stamp_arrival(&mut candidate.batch, &mut candidate.info, wall_ms)?;
+            verdict = Some((ids, found));
+        }
+        let Candidate {
+            mut batch,
+            mut info,
+            ..
+        } = candidate;
+        debug_assert_eq!(
+            (info.producer, info.last_offset_delta),
+            (sent.producer, sent.last_offset_delta),
+            "a retry of the batch is recognized"
+        );
+        let is_note = info.stage == Stage::Note;
+        if !is_note
+            && verdict
+                .as_ref()
+                .is_none_or(|(_, found)| found.has_instructions)
+        {
+            let topic = (&self.store, &*self.image, partition.tp.topic);
+            self.delays
+                .admit(topic, (now, log), &mut batch, &mut info)?;
+        }
+        let appended = match self.store.append(now, log, batch, &info) {
+            Ok(appended) => appended,
+            Err(error) => {
+                self.note_refusal(now, &info);
+                return Err(refused(error));
+            }
+        };
+        let records = if is_note { 0 } else { u64::from(info.records) };
+        partition.traffic.appended_records += records;
+        partition.traffic.appended_bytes += came;
+        self.meters.appended_records.add(records);
+        self.meters.appended.add(came);
+        if let Some((ids, found)) = verdict {
+            ids.remember(now.instant, &found, (appended.base_offset, &info));
+            self.meters.duplicates.add(found.duplicates());
+            self.settle_ids(now, log);
+        }
         Ok(Placed {
             base_offset: appended.base_offset,
             last_offset: appended.last_offset,
@@ -416,6 +503,20 @@ impl Candidate {
             scrutiny: self.scrutiny,
         }
     }
+}
+
+/// The position of a batch whose ids are all in the log. Its answer waits for the whole log, which holds every first copy and
+/// the marker of its transaction.
+fn repeated(store: &Store, log: LogId, first: Offset) -> Result<Placed, AppendError> {
+    let bounds = store.bounds(log).ok_or(PartitionError::NotLeader)?;
+    assert!(first < bounds.log_end, "a first copy is in the log");
+    Ok(Placed {
+        base_offset: first,
+        last_offset: Offset::new(bounds.log_end.get() - 1),
+        log_append_time: None,
+        header: HeaderFound::Repeated,
+        bounds,
+    })
 }
 
 /// The position of a duplicate batch; `None` for a new one.

@@ -6,7 +6,7 @@
 //! Source: docs/design/schemas.md#conditional-appends, docs/design/keys.md#conditions.
 
 use api::Origin;
-use api::error::AppendError;
+use api::error::{AppendError, PartitionError};
 use api::keys::Expects;
 use api::partition::{Append, AppendIf};
 use model::time::Now;
@@ -50,6 +50,9 @@ impl Shard {
             ));
         }
         let log = self.locate_leased(now, &append.topic, append.partition)?;
+        if self.duplicates.is_loading(log) {
+            return Err(PartitionError::Busy.into());
+        }
         debug_assert!(
             self.directory.get(log).is_some(),
             "only the leader knows where the log ends"

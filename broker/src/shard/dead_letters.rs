@@ -8,11 +8,12 @@
 use std::sync::Arc;
 
 use api::error::AppendError;
-use api::metadata::{NewTopic, TopicKey};
+use api::metadata::{DEDUP_WINDOW, NewTopic, TopicKey};
 use api::partition::{Acks, Append, Scrutiny};
 use api::{PartitionCommand, PartitionReply, Reply};
 use bytes::BytesMut;
 use model::batch::BatchInfo;
+use model::limits::dedup::WINDOW_MS_MAX;
 use model::limits::queue::ERRANDS_MAX;
 use model::limits::{BATCH_BYTES_MAX, DECOMPRESSED_BYTES_MAX};
 use model::time::Now;
@@ -119,6 +120,7 @@ impl Shard {
                     .min(record_bytes + HEADERS_BYTES)
                     .to_string(),
             ),
+            (DEDUP_WINDOW, WINDOW_MS_MAX.to_string()),
             ("rapidmq.durability", "disk".to_owned()),
             ("rapidmq.ttl.ms", "-1".to_owned()),
         ];

@@ -198,6 +198,7 @@ impl Shard {
         self.queue_lookups(log);
         self.resume_streams(log);
         self.wake_watchers(log);
+        self.wake_ids(log);
         self.groups.handle_readable(log);
         self.transactions.handle_readable(log);
     }

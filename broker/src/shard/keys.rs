@@ -415,6 +415,10 @@ impl Shard {
                 self.meters.conflicts.add(1);
                 self.refuse_append(origin, AppendError::KeyConflict { newest });
             }
+            // It would wait for the ids, and its condition would not.
+            (Outcome::Met, Job::Append(..)) if self.duplicates.is_loading(log) => {
+                self.refuse_append(origin, PartitionError::Busy.into());
+            }
             (Outcome::Met, Job::Append(.., append)) => self.append(now, origin, *append),
             (Outcome::Met, Job::Get(_) | Job::Snapshot(..)) => {
                 model::invariant!("only an append has a condition");

@@ -34,6 +34,8 @@ pub(super) struct Policies {
     pub(super) is_mirrored: bool,
     pub(super) delays: Option<delay::Policy>,
     pub(super) has_key_index: bool,
+    /// `None` if the topic has never had a window.
+    pub(super) dedup_window_ms: Option<i64>,
     pub(super) log: LogConfig,
 }
 
@@ -245,6 +247,7 @@ impl Shard {
                 after_max_ms: clamped(settings.timestamp_after_max_ms),
             },
         };
+        let dedup_window_ms = topic.dedup_window_ms().filter(|_| !topic.is_internal);
         let rules = AppendRules {
             batch_bytes_max: settings.max_message_bytes,
             segment_bytes: settings.log.segment_bytes,
@@ -258,6 +261,7 @@ impl Shard {
                 || settings.acts_on_headers
                 || topic.has_key_index()
                 || topic.priority_levels() > 1
+                || dedup_window_ms > Some(0)
             {
                 Depth::All
             } else {
@@ -297,6 +301,7 @@ impl Shard {
             is_delete_policy,
             delays,
             has_key_index: topic.has_key_index(),
+            dedup_window_ms,
             log,
         }
     }

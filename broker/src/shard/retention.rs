@@ -99,7 +99,9 @@ impl Shard {
         if let Some(needs) = needs.as_mut().filter(|_| is_full) {
             needs.unfinished = needs.unfinished_in_memory;
         }
-        let mut start = granted(mode, offered, needs);
+        // A drain leaves the records from which the next leader reads the ids of the window.
+        let drained_max = offered.max(self.duplicates.hold(log));
+        let mut start = granted(mode, offered, needs).min(drained_max);
         if start < offered && is_full {
             start = offered;
             if self.store.requested_start(log)? < offered && self.holding.quiet_until <= now.instant

@@ -222,6 +222,7 @@ impl Shard {
             is_delete_policy: policies.is_delete_policy,
             is_internal: policies.is_internal,
             is_mirrored: policies.is_mirrored,
+            is_closed: true,
             hidden: policies.delays.map(|_| HiddenRun::default()),
             leader_epoch: record.leader_epoch,
             epoch_start,
@@ -234,6 +235,7 @@ impl Shard {
         self.sync_delays(log, policies);
         self.sync_keys(log, policies);
         self.apply_record(log, record);
+        self.sync_duplicates(now, log, policies);
         self.leadership_began(now, tp, log);
         if watermark.high() >= epoch_start {
             self.leadership_committed(now, tp, log);
@@ -270,6 +272,7 @@ impl Shard {
         self.sync_delays(log, policies);
         self.sync_keys(log, policies);
         self.apply_record(log, record);
+        self.sync_duplicates(now, log, policies);
         self.retry_subscriptions(now, Some(tp));
         self.advance_leader(now, log);
     }
@@ -307,6 +310,7 @@ impl Shard {
         self.end_delays(log, error);
         self.end_keys(log, &error.clone().into());
         self.end_views(log, error);
+        self.end_duplicates(now, log, error);
         self.fail_waiters(now, &mut partition.waiters, error);
         if let Some(mut replicated) = partition.replicated {
             self.relieve(now, (partition.tp, log), &replicated);

@@ -62,6 +62,7 @@ impl Shard {
             self.end_delays(log, &PartitionError::NotLeader);
             self.end_keys(log, &PartitionError::NotLeader.into());
             self.end_views(log, &PartitionError::NotLeader);
+            self.end_duplicates(now, log, &PartitionError::NotLeader);
         }
         self.stop_links(now);
         self.end_calls();

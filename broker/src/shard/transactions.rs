@@ -95,6 +95,9 @@ impl Shard {
             candidate.info.is_transactional,
             "other batches need no coordinator"
         );
+        if self.duplicates.is_loading(log) {
+            return self.hold_for_ids(now, log, (origin, candidate, membership.cloned()));
+        }
         match self.entrance(now, log, &candidate.info) {
             Entrance::Open => self.admit(now, origin, candidate),
             Entrance::Asks(producer) => {

@@ -124,7 +124,7 @@ impl Rig {
         }
     }
 
-    fn purge(&mut self) -> Result<Offset, DeleteRecordsError> {
+    pub(crate) fn purge(&mut self) -> Result<Offset, DeleteRecordsError> {
         let deletion = DeleteRecords {
             topic: named("t"),
             partition: P0,

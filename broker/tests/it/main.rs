@@ -24,6 +24,8 @@ mod delays;
 #[cfg(test)]
 mod disk;
 #[cfg(test)]
+mod duplicates;
+#[cfg(test)]
 mod failover;
 mod fetch;
 #[cfg(test)]

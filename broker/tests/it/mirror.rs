@@ -194,3 +194,20 @@ fn only_the_mirror_deletes_records_of_a_compacted_topic() {
     );
     assert_eq!(delete(PartitionCommand::Trim), Ok(Offset::new(3)));
 }
+
+// NATS 4459: a copy of a stream could not pass an id that its source had twice.
+#[test]
+fn a_mirror_takes_repeated_ids_and_knows_them_after_its_release() {
+    use crate::duplicates::{WINDOW, ids, with_ids};
+    let mut rig = mirrored();
+    rig.alter("t", WINDOW.0, WINDOW.1);
+    let now = rig.now.wall.as_millis();
+    for at in 0..2 {
+        let copy = with_ids(model::batch::BatchBuilder::new(now), now, "a");
+        place(&mut rig, at, &stamped(copy, at, 1)).unwrap();
+    }
+    assert_eq!(rig.append("t", ids("b")), Err(AppendError::Mirrored));
+    change(&mut rig, MirrorChange::Release(vec![SOURCE]));
+    rig.append("t", ids("a b")).unwrap();
+    assert_eq!(rig.consume(), ["a@0", "a@1", "b@3"]);
+}

@@ -118,7 +118,7 @@ impl Rig {
         ranges(&self.acquire(acquire(member, records_max)))
     }
 
-    fn decide(&mut self, member: &str, range: (u64, u64), verdict: Verdict) {
+    pub(crate) fn decide(&mut self, member: &str, range: (u64, u64), verdict: Verdict) {
         assert_eq!(
             self.queue(settle(member, range, verdict)),
             QueueReply::Settled(Ok(Vec::new()))

@@ -6,6 +6,7 @@
 //! Source: docs/design/replication.md#what-clients-see.
 
 mod delays;
+mod duplicates;
 mod healing;
 mod keys;
 mod moves;

@@ -29,7 +29,7 @@ pub(crate) const ID: &str = "payments";
 const GROUP: &str = "g";
 
 /// A broker with a topic `t`, on which a client looked for the coordinator of a transaction.
-fn rig() -> Rig {
+pub(crate) fn rig() -> Rig {
     let mut rig = Rig::new();
     rig.create("t", &[]);
     rig.create_offsets_topic();

@@ -6,7 +6,7 @@
 //! Source: docs/design/gateway.md#queues.
 
 use api::access::{Operation, Resource};
-use api::metadata::{ConfigResource, NewTopic, TopicKey, TopicView};
+use api::metadata::{ConfigResource, DEDUP_WINDOW, NewTopic, TopicKey, TopicView};
 use api::problem::{BAD_BODY, CONTRADICTION, QUEUE_HAS_MEMBERS};
 use api::queue::{QueueCommand, QueueView};
 use api::{Problem, Reply, TopicCommand, TopicReply};
@@ -175,14 +175,19 @@ impl Lack {
             let resource = ConfigResource::Topic(name.to_owned());
             return configs::set(cores, (&resource, &settings, validate_only)).await;
         }
+        let window = model::limits::dedup::WINDOW_MS_MAX.to_string();
         let topics = vec![NewTopic {
             name: name.to_owned(),
             partitions: Some(1),
             replication_factor: None,
             assignment: Vec::new(),
-            configs: [(TAKES_DEAD_LETTERS, "true"), ("rapidmq.durability", "disk")]
-                .map(|(key, value)| (key.to_owned(), Some(value.to_owned())))
-                .into(),
+            configs: [
+                (TAKES_DEAD_LETTERS, "true"),
+                (DEDUP_WINDOW, &window),
+                ("rapidmq.durability", "disk"),
+            ]
+            .map(|(key, value)| (key.to_owned(), Some(value.to_owned())))
+            .into(),
         }];
         match cores
             .ask(TopicCommand::Create {

@@ -8,9 +8,10 @@
 use std::collections::BTreeMap;
 
 use api::access::{Operation, Resource};
+use api::error::AppendError;
 use api::keys::Expects;
 use api::metadata::{TopicFilter, TopicKey, TopicView};
-use api::partition::{Acks, Append, AppendIf, Scrutiny};
+use api::partition::{Acks, Append, AppendIf, Appended, HeaderFound, Scrutiny};
 use api::problem::{BAD_BODY, BAD_PARAMETER, TOO_LARGE, UNKNOWN_PARTITION};
 use api::{PartitionCommand, PartitionReply, Problem, Reply, TopicCommand, TopicReply};
 use futures_util::future::join_all;
@@ -28,6 +29,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 
+use super::ids::Ids;
 use super::{conditions, value};
 use crate::answer::{self, Answer, NDJSON};
 use crate::ask::Ask;
@@ -38,7 +40,7 @@ use crate::list::number;
 use crate::{topics, untaken};
 
 /// Parameters of a write.
-pub(crate) const PARAMETERS: &[&str] = &["key", "partition", "acks", "if_key"];
+pub(crate) const PARAMETERS: &[&str] = &["key", "partition", "acks", "if_key", "idempotency_key"];
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -101,7 +103,8 @@ pub(crate) struct Ready {
     pub(crate) headers: Vec<(String, Option<Vec<u8>>)>,
 }
 
-type Stored = Result<(PartitionId, u64, i64), Problem>;
+/// The place of a record, and its time unless it is a duplicate.
+type Stored = Result<(PartitionId, u64, Option<i64>), Problem>;
 
 /// Writes the records of the body.
 ///
@@ -111,7 +114,7 @@ pub(crate) async fn write(ask: Ask) -> Result<Answer, Problem> {
     let cores = ask.visitor.cores()?;
     let topic = topic(&ask, &cores).await?;
     let acks = acks(&ask)?;
-    let records = records(&ask, &topic)?;
+    let records = records(&ask, &topic, &Ids::of(&ask, &topic)?)?;
     let expects = condition(&ask, &topic, &records)?;
     let results = store_all(&cores, (&topic, acks), &records, expects).await;
     let is_whole = results.iter().all(Result::is_ok);
@@ -147,20 +150,51 @@ async fn store_all(
     // All partitions wait for the device together.
     let stored = batches.iter().map(|(partition, indexes)| {
         let chosen = indexes.iter().filter_map(|index| records.get(*index));
-        store(cores, (topic, *partition, acks), chosen, expects.clone())
+        store_each(cores, (topic, *partition, acks), chosen.collect(), expects.clone())
     });
     let stored = join_all(stored).await;
-    for ((partition, indexes), stored) in batches.into_iter().zip(stored) {
-        for (place, index) in (0..).zip(indexes) {
-            let one = stored
-                .clone()
-                .map(|(first, time)| (partition, first + place, time));
+    for (indexes, stored) in batches.into_values().zip(stored) {
+        for (index, one) in indexes.into_iter().zip(stored) {
             if let Some(result) = results.get_mut(index) {
                 *result = Some(one);
             }
         }
     }
     results.into_iter().flatten().collect()
+}
+
+/// Stores the records of one partition. An answer names one offset, so a batch in which only some are duplicates is halved.
+async fn store_each(
+    cores: &Cores,
+    to @ (_, partition, _): (&TopicView, PartitionId, Acks),
+    records: Vec<&Ready>,
+    expects: Option<Expects>,
+) -> Vec<Stored> {
+    let (mut results, mut runs) = (Vec::new(), vec![records.as_slice()]);
+    while let Some(run) = runs.pop() {
+        let now = clock::wall_ms();
+        let problem = match append(cores, to, (run.iter().copied(), now), expects.clone()).await {
+            Ok(Ok(appended)) => {
+                let is_new = appended.header != HeaderFound::Repeated;
+                let time = is_new.then(|| appended.log_append_time.unwrap_or(now));
+                let offsets = (appended.base_offset.get()..).take(run.len());
+                results.extend(offsets.map(|offset| Ok((partition, offset, time))));
+                continue;
+            }
+            // A condition speaks of the whole batch.
+            Ok(Err(AppendError::PartlyRepeated)) if expects.is_none() && run.len() > 1 => {
+                let (early, late) = run.split_at(run.len() / 2);
+                runs.extend([late, early]);
+                continue;
+            }
+            Ok(Err(error)) => error.into(),
+            Err(problem) => problem,
+        };
+        // No record passes one that has failed.
+        results.resize(records.len(), Err(problem));
+        break;
+    }
+    results
 }
 
 /// Answers that wait for a client that first writes all and then reads.
@@ -178,10 +212,11 @@ pub(crate) async fn write_lines(ask: Ask, mut lines: Lines) -> Result<Answer, Pr
     let acks = acks(&ask)?;
     // A stream is many batches, so it can have no condition.
     condition(&ask, &topic, &[])?;
+    let ids = Ids::of(&ask, &topic)?;
     let (answers, sent) = mpsc::channel(ANSWERS_MAX);
     spawn_local(async move {
         loop {
-            let told = match next_results(&ask, (&cores, &topic, acks), &mut lines).await {
+            let told = match next_results(&ask, (&cores, &topic, acks), &ids, &mut lines).await {
                 Ok(None) => return,
                 Ok(Some(results)) => Ok(json!({ "results": results })),
                 Err(problem) => Err(json!({ "problem": answer::problem_json(&problem, None) })),
@@ -202,6 +237,7 @@ pub(crate) async fn write_lines(ask: Ask, mut lines: Lines) -> Result<Answer, Pr
 async fn next_results(
     ask: &Ask,
     (cores, topic, acks): (&Cores, &TopicView, Acks),
+    ids: &Ids,
     lines: &mut Lines,
 ) -> Result<Option<Vec<Value>>, Problem> {
     let texts = ask
@@ -216,7 +252,7 @@ async fn next_results(
     let parsed = texts.iter().map(|line| {
         let one: One = serde_json::from_slice(without_bom(line))
             .map_err(|error| Problem::new(BAD_BODY, error.to_string()))?;
-        ready(ask, topic, one)
+        ready(ask, topic, ids, one)
     });
     let parsed = parsed.collect::<Result<Vec<_>, Problem>>()?;
     let results = store_all(cores, (topic, acks), &parsed, None).await;
@@ -225,7 +261,10 @@ async fn next_results(
 
 fn show(stored: &Stored) -> Value {
     match stored {
-        Ok((partition, offset, time)) => json!({
+        Ok((partition, offset, None)) => {
+            json!({ "partition": partition.get(), "offset": offset, "duplicate": true })
+        }
+        Ok((partition, offset, Some(time))) => json!({
             "partition": partition.get(),
             "offset": offset,
             "timestamp": date_text(*time),
@@ -266,23 +305,25 @@ fn acks(ask: &Ask) -> Result<Acks, Problem> {
 }
 
 /// Records of a JSON body; any other body is the value of one record.
-fn records(ask: &Ask, topic: &TopicView) -> Result<Vec<Ready>, Problem> {
+fn records(ask: &Ask, topic: &TopicView, ids: &Ids) -> Result<Vec<Ready>, Problem> {
     if ask.has_json() {
         let many: Many = ask.body_as()?;
         if many.records.is_empty() {
             return Err(Problem::new(BAD_BODY, "`records` is empty"));
         }
         let records = many.records.into_iter();
-        return records.map(|one| ready(ask, topic, one)).collect();
+        return records.map(|one| ready(ask, topic, ids, one)).collect();
     }
     let (key, partition) = defaults(ask)?;
     let headers = ask.headers.iter();
     let headers = headers.map(|(name, value)| (name.clone(), Some(value.as_bytes().to_vec())));
+    let mut headers = headers.collect();
+    let turn = ids.give(ask, &mut headers);
     Ok(vec![Ready {
-        partition: choose(topic, partition, key.as_deref(), ask.desk.next_turn())?,
+        partition: choose(topic, partition, key.as_deref(), turn)?,
         key,
         value: Some(ask.body.to_vec()),
-        headers: headers.collect(),
+        headers,
     }])
 }
 
@@ -297,7 +338,7 @@ fn defaults(ask: &Ask) -> Result<(Option<Vec<u8>>, Option<u32>), Problem> {
 }
 
 /// A record in bytes.
-fn ready(ask: &Ask, topic: &TopicView, one: One) -> Result<Ready, Problem> {
+fn ready(ask: &Ask, topic: &TopicView, ids: &Ids, one: One) -> Result<Ready, Problem> {
     let bytes = |data: Option<&RawValue>| data.map_or(Ok(None), value::bytes);
     let (key, partition) = defaults(ask)?;
     let headers = one
@@ -308,18 +349,15 @@ fn ready(ask: &Ask, topic: &TopicView, one: One) -> Result<Ready, Problem> {
         Some(key) => Some(key),
         None => key,
     };
+    let mut headers = headers.collect::<Result<_, _>>()?;
+    let turn = ids.give(ask, &mut headers);
     let wanted = one.partition;
     let wanted = wanted.map(|wanted| u32::try_from(wanted.0).unwrap_or(u32::MAX));
     Ok(Ready {
-        partition: choose(
-            topic,
-            wanted.or(partition),
-            key.as_deref(),
-            ask.desk.next_turn(),
-        )?,
+        partition: choose(topic, wanted.or(partition), key.as_deref(), turn)?,
         key,
         value: bytes(one.value.as_deref())?,
-        headers: headers.collect::<Result<_, _>>()?,
+        headers,
     })
 }
 
@@ -345,11 +383,25 @@ pub(crate) fn choose(
 /// Stores the records of one partition as one batch: offset of the first, and their time.
 pub(crate) async fn store(
     cores: &Cores,
-    (topic, partition, acks): (&TopicView, PartitionId, Acks),
+    to: (&TopicView, PartitionId, Acks),
     records: impl Iterator<Item = &Ready>,
     expects: Option<Expects>,
 ) -> Result<(u64, i64), Problem> {
     let now = clock::wall_ms();
+    let appended = append(cores, to, (records, now), expects).await??;
+    Ok((
+        appended.base_offset.get(),
+        appended.log_append_time.unwrap_or(now),
+    ))
+}
+
+/// Sends records with this time as one batch.
+async fn append(
+    cores: &Cores,
+    (topic, partition, acks): (&TopicView, PartitionId, Acks),
+    (records, now): (impl Iterator<Item = &Ready>, i64),
+    expects: Option<Expects>,
+) -> Result<Result<Appended, AppendError>, Problem> {
     let mut builder = BatchBuilder::new(now);
     for record in records {
         let headers: Vec<_> = record
@@ -377,7 +429,7 @@ pub(crate) async fn store(
         info,
         timeout_ms: u32::try_from(ANSWER_TIME_MAX.as_millis()).unwrap_or(u32::MAX),
         inspect_bytes_max: BODY_BYTES_MAX,
-        scrutiny: Scrutiny::Header,
+        scrutiny: Scrutiny::Exact,
         transaction: None,
     };
     let command = match expects {
@@ -385,11 +437,7 @@ pub(crate) async fn store(
         None => PartitionCommand::Append(append),
     };
     match cores.ask(command).await? {
-        Reply::Partition(PartitionReply::Appended(appended)) => {
-            let appended = appended?;
-            let time = appended.log_append_time.unwrap_or(now);
-            Ok((appended.base_offset.get(), time))
-        }
+        Reply::Partition(PartitionReply::Appended(appended)) => Ok(appended),
         _ => Err(Ask::no_answer()),
     }
 }

@@ -351,6 +351,7 @@ fn rejected(call: &Call<'_>, error: AppendError) -> Box<Rejected> {
         | AppendError::OutOfOrder { .. }
         | AppendError::ProducerFenced
         | AppendError::Transaction(_)
+        | AppendError::PartlyRepeated
         | AppendError::InternalTopic
         | AppendError::TimedOut
         | AppendError::NotEnoughReplicas

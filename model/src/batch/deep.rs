@@ -5,7 +5,7 @@
 //! Invariants: `Ok` means that the batch decompresses within bounds and every record parses.
 //! Source: docs/design/kafka.md#validation ("deep" policy), docs/design/kafka.md#compaction.
 
-use super::instructions::{PRIORITY, instruction_named};
+use super::instructions::{ID, PRIORITY, instruction_named};
 use super::records::{Headers, Records};
 use super::view::{BatchError, BatchInfo};
 use crate::limits;
@@ -96,7 +96,8 @@ pub fn deep_check_within(
 }
 
 fn has_instruction(mut headers: Headers<'_>) -> bool {
-    let is_known = |name| instruction_named(name).is_some() || name == PRIORITY.as_bytes();
+    let others = [ID, PRIORITY].map(str::as_bytes);
+    let is_known = |name| instruction_named(name).is_some() || others.contains(&name);
     headers.any(|(name, _)| name.starts_with(b"rmq-") && is_known(name))
 }
 

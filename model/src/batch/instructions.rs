@@ -26,6 +26,8 @@ pub const SCHEDULE: &str = "rmq-schedule";
 pub const TTL: &str = "rmq-ttl";
 /// Of no use after this time.
 pub const EXPIRE_AT: &str = "rmq-expire-at";
+/// A topic with a window drops later records with the same value. It needs no switch, and is no part of [`Instructions`].
+pub const ID: &str = "rmq-id";
 /// Set by the broker on a published copy: the offset at which the record waited.
 pub const PARKED_AT: &str = "rmq-parked-at";
 /// Set by the broker on a copy of a schedule: the occurrences that got no copy of their own.

@@ -137,6 +137,12 @@ crate::meters! {
         fetched_near: Counter = "rapidmq_follower_fetched_bytes_total" Bytes ["core"],
         /// Fetches that a leader referred to a follower in the consumer's rack.
         referred: Counter = "rapidmq_fetches_referred_total" Count ["core"],
+        /// Records that were dropped because their partition had their `rmq-id` within the window.
+        duplicates: Counter = "rapidmq_duplicates_total" Count ["core"],
+        /// Ids that the core remembers for deduplication.
+        dedup_ids: Gauge = "rapidmq_dedup_ids" Count ["core"],
+        /// Ids that a full table has forgotten within their window. The log says how long the window really is.
+        dedup_forgotten: Counter = "rapidmq_dedup_forgotten_ids_total" Count ["core"],
         /// Delayed records that wait in the partitions that the core leads.
         delayed_waiting: Gauge = "rapidmq_delayed_waiting_records" Count ["core"],
         /// Schedules in the partitions that the core leads.

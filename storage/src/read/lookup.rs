@@ -87,6 +87,26 @@ impl Reader {
         )
     }
 
+    pub(crate) fn look_up_header(
+        &mut self,
+        sources: &mut Sources<'_>,
+        id: LogId,
+        timestamp: i64,
+    ) -> TimeLookup {
+        debug_assert!(timestamp >= 0, "a batch without a timestamp is never found");
+        let Some(log) = sources.shared.logs.get(&id) else {
+            // The caller may hold the id of a deleted log.
+            return TimeLookup::NotFound;
+        };
+        let wanted = Wanted {
+            timestamp,
+            trust: Trust::Header,
+            from: log.log_start,
+            upto: log.log_end,
+        };
+        self.search_log(sources, id, wanted)
+    }
+
     fn search_log(
         &mut self,
         sources: &mut Sources<'_>,

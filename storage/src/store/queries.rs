@@ -50,6 +50,12 @@ impl Store {
         reader.look_up_timestamp(&mut sources, id, timestamp, upto)
     }
 
+    /// Finds an offset in the first batch whose header has at least this timestamp, even if none of its records has.
+    pub fn find_batch_since(&mut self, now: Now, id: LogId, timestamp: i64) -> TimeLookup {
+        let (reader, mut sources) = self.reader(now);
+        reader.look_up_header(&mut sources, id, timestamp)
+    }
+
     /// Finds the first record with the largest timestamp below `upto`.
     pub fn find_max_timestamp(&mut self, now: Now, id: LogId, upto: Offset) -> TimeLookup {
         let (reader, mut sources) = self.reader(now);

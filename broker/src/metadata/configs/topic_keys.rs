@@ -105,6 +105,8 @@ pub const KEYS: &[KeyDef] = &[
         .defaults_from(&[Synonym::same("min.insync.replicas")]),
     KeyDef::topic("preallocate", Boolean, "false", "Whether segment files are preallocated. Without effect: they always are.").stored()
         .defaults_from(&[Synonym::same("log.preallocate")]),
+    KeyDef::topic("rapidmq.dedup.window.ms", Long, "0", "Time for which a partition drops records that repeat the header rmq-id of an earlier one, milliseconds; 0 for never. Every batch is then inspected, also a compressed one. Compaction and drain leave the records of this time alone.")
+        .checked(Check::Range(0, model::limits::dedup::WINDOW_MS_MAX)),
     KeyDef::topic("rapidmq.delay.max.ms", Long, "604800000", "Longest time that a record may ask to wait with rmq-delay or rmq-deliver-at, milliseconds. Retention keeps the log from the oldest waiting record on.")
         .checked(Check::Range(0, model::limits::delay::DELAY_MS_MAX)),
     KeyDef::topic("rapidmq.durability", String, "disk", "When a record counts as stored: disk acknowledges after the data is on the device, memory once it is in memory and writes it within rapidmq.flush.interval.ms. A crash loses what memory had not written.")

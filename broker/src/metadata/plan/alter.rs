@@ -146,6 +146,7 @@ fn plan_topic(
     let base = |key: &str| change::list_base(lookup.image, key);
     let mut after = change::changed(&topic.configs, &planned, base)?;
     headers::keep_mark(topic, &mut after);
+    crate::metadata::dedup::keep_mark(topic, &mut after);
     for (key, value) in &after {
         if let Some(def) = topic_key(key) {
             def.check_value(value)?;

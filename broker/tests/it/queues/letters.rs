@@ -261,3 +261,23 @@ fn the_longest_reasons_of_all_records_in_hand_fit_the_side_log() {
     rig.restart();
     assert_eq!(rig.view().dead_letters_waiting, 5_000);
 }
+
+#[test]
+fn a_letter_is_written_once_after_a_crash_and_again_when_its_record_dies_again() {
+    let mut rig = rig(&[], &GROUP);
+    rig.alter_all("errors.deadletterqueue.auto.create.topics.enable", "true");
+    rig.fill("t", 1);
+    for deaths in 1..=2 {
+        rig.take("a", 1);
+        rig.decide("a", (0, 0), REJECT);
+        assert_eq!(letters(&mut rig).len(), deaths, "the clock stands still");
+        assert_eq!(rig.requeue(&[0]), [Requeued::PutBack]);
+    }
+    rig.take("a", 1);
+    rig.decide("a", (0, 0), REJECT);
+    // The side log has not yet heard that the letter is written.
+    rig.restart();
+    assert_eq!(rig.view().dead_letters_waiting, 0);
+    assert_eq!(rig.meters().shard.duplicates.get(), 1);
+    assert_eq!(letters(&mut rig).len(), 3);
+}
