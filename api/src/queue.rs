@@ -464,3 +464,21 @@ impl QueueReply {
         }
     }
 }
+
+/// What to tell somebody who sets `drain` on a topic that these consumer groups read. `None` for them means that they are unknown.
+#[must_use]
+pub fn drain_warning(topic: &str, groups: Option<&[&str]>) -> Option<String> {
+    let readers = match groups {
+        Some([]) => return None,
+        Some(groups) => match groups.split_at_checked(5) {
+            Some((some, rest @ [_, ..])) => {
+                format!("{} and {} more read it", some.join(", "), rest.len())
+            }
+            Some(_) | None => format!("it is read by {}", groups.join(", ")),
+        },
+        None => "which ones read it is not known now".to_owned(),
+    };
+    Some(format!(
+        "drain removes records of {topic} that consumer groups have not read, and {readers}; fix: use hold if they need every record"
+    ))
+}

@@ -406,6 +406,7 @@ pub(crate) async fn alter(ask: Ask) -> Result<Answer, Problem> {
         let prepared = configs::prepare(&cores, &resource, &wanted.configs).await?;
         steps.extend(prepared.0);
         before = prepared.1;
+        warn_of_drain(&ask, &view.name, &mut steps).await;
     }
     if is_dry_run || steps.is_empty() {
         return Ok(plan(&steps));
@@ -430,6 +431,26 @@ pub(crate) async fn alter(ask: Ask) -> Result<Answer, Problem> {
     };
     let change = ask.desk.changes.note(&ask.visitor, what, undo);
     Ok(Answer::json(&json!({ "plan": steps, "change": change })))
+}
+
+/// Tells in the step that sets `drain` which consumer groups may miss records. A change never fails for that.
+async fn warn_of_drain(ask: &Ask, topic: &str, steps: &mut [Value]) -> Option<()> {
+    let drains = |step: &&mut Value| {
+        step["what"] == "rapidmq.queue.retention"
+            && step["after"].as_str().map(str::trim) == Some("drain")
+    };
+    let step = steps.iter_mut().find(drains)?;
+    let tables = ask.visitor.tables().await.ok();
+    let groups = tables.as_ref().and_then(|tables| tables.groups().ok());
+    let readers = groups.map(|all| {
+        let reading = all
+            .iter()
+            .filter(|(_, group)| group.topics().any(|own| own == topic));
+        reading.map(|(name, _)| name.as_str()).collect::<Vec<_>>()
+    });
+    let warning = api::queue::drain_warning(topic, readers.as_deref())?;
+    *step.get_mut("effect")? = json!(warning);
+    Some(())
 }
 
 async fn add_partitions(

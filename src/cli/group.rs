@@ -101,6 +101,28 @@ fn list(args: &List) -> Result<(), Failure> {
     )
 }
 
+/// The groups that have committed offsets in a topic, in name order.
+pub(super) fn readers_of(cluster: &mut Cluster, topic: &str) -> Result<Vec<String>, Failure> {
+    let groups = cluster.on_each(|broker| {
+        let response = broker.call(&ListGroupsRequest::default())?;
+        wire_error::check(response.error_code, "listing groups")?;
+        Ok(response.groups)
+    })?;
+    let (names, mut readers) = (topic_names(cluster)?, Vec::new());
+    for group in groups
+        .iter()
+        .filter(|group| group.protocol_type.as_str() != "share")
+    {
+        let commits = committed_by_partition(&committed(cluster, group.group_id.as_str())?, &names);
+        if commits.keys().any(|(name, _)| name == topic) {
+            readers.push(group.group_id.as_str().to_owned());
+        }
+    }
+    readers.sort_unstable();
+    readers.dedup();
+    Ok(readers)
+}
+
 fn describe(args: &Describe) -> Result<(), Failure> {
     let mut cluster = args.remote.open()?;
     let group = described(&mut cluster, &args.group)?;

@@ -393,6 +393,16 @@ fn alter(args: &Alter) -> Result<(), Failure> {
     if !args.set.is_empty() || !args.unset.is_empty() {
         alter_configs(&mut cluster, args)?;
     }
+    let mut settings = args.set.iter().filter_map(|text| text.split_once('='));
+    if settings.any(|(key, value)| (key, value.trim()) == ("rapidmq.queue.retention", "drain")) {
+        let readers = super::group::readers_of(&mut cluster, &args.name).ok();
+        let readers = readers
+            .as_ref()
+            .map(|all| all.iter().map(String::as_str).collect::<Vec<_>>());
+        if let Some(warning) = api::queue::drain_warning(&args.name, readers.as_deref()) {
+            output::remark(&format!("warning: {}", output::printable(&warning)));
+        }
+    }
     let verb = if args.dry_run {
         "could be altered"
     } else {

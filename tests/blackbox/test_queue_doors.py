@@ -215,6 +215,15 @@ def test_a_queue_starts_at_every_kind_of_position_and_is_deleted(port):
     assert port.problem("GET", queue.path) == "RMQ-8002" and len(queue.log()) == 6
 
 
+def test_drain_is_set_with_a_warning_if_a_consumer_group_reads_the_topic(broker, port):
+    assert port.ask("POST", "/v1/topics/drained/records", "a")[0] == 200
+    by_cli = lambda: broker.cli("topic", "alter", "drained", "--set", "rapidmq.queue.retention=drain").stderr
+    by_http = lambda: port.ask("PATCH", "/v1/topics/drained?dry_run=true", {"configs": {"rapidmq.queue.retention": "drain"}})[1]["plan"][0]["effect"]
+    wait_until("no warning", lambda: "consumer groups" not in by_cli() + by_http(), 120)
+    wait_until("a commit", lambda: port.ask("POST", "/v1/groups/auditors/offsets", {"to": "start", "topics": ["drained"]})[0] == 200, 120)
+    wait_until("both warnings", lambda: all("read by auditors; fix: use hold" in said for said in (by_cli(), by_http())), 120)
+
+
 def test_a_replay_gives_a_record_back_to_its_own_group_only(port):
     tagged = {"key": "k", "value": "first", "headers": [{"name": "region", "value": "eu"}]}
     queue = with_letters(port, "replayed", tagged, "second", "third")

@@ -85,10 +85,18 @@ impl Image {
     /// Whether a partition was added to a topic that had a side topic already.
     #[must_use]
     pub fn is_added_under_queues(&self, tp: TopicPartition) -> bool {
-        let first = self
-            .side_topic(tp.topic)
-            .and_then(|side| side.configs.get(FIRST_ADDED)?.parse::<u32>().ok());
+        let first = self.first_added(tp.topic);
         first.is_some_and(|first| tp.partition.get() >= first)
+    }
+
+    /// The number of partitions that a topic had when its side topic was made.
+    #[must_use]
+    pub fn first_added(&self, topic: TopicId) -> Option<u32> {
+        self.side_topic(topic)?
+            .configs
+            .get(FIRST_ADDED)?
+            .parse()
+            .ok()
     }
 
     /// The partition beside which a side partition stands; `None` for every other partition.

@@ -5,6 +5,7 @@
 //! Invariants: no clock, no thread, no sleep.
 //! Source: docs/design/queues.md#proof.
 
+mod bounds;
 mod cluster;
 mod letters;
 mod losses;

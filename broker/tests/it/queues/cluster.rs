@@ -238,3 +238,44 @@ fn a_new_start_whose_outcome_is_unknown_is_not_repeated() {
         "{reply:?}"
     );
 }
+
+#[test]
+fn an_added_partition_inherits_the_queues_of_other_brokers_and_waits_for_partition_0() {
+    let on = |group: &str, partition| QueueKey {
+        group: group.into(),
+        partition: model::ids::PartitionId::new(partition),
+        ..key()
+    };
+    let mut trio = Trio::with(&[&[0], &[1]], &[]);
+    trio.pass(500);
+    for (group, partition) in [("first", 0), ("second", 1)] {
+        let (queue, start) = (on(group, partition), Offset::ZERO);
+        let reply = trio.queue(2, QueueCommand::SetStart { queue, start });
+        assert_eq!(reply.error(), None);
+    }
+    trio.nodes[0].is_cut = true;
+    let added = vec![("t".to_owned(), vec![vec![id(2)]], 2)];
+    trio.commit(&MetadataCommand::CreatePartitions(added));
+    let mut records = append("t", batch(trio.now.wall.as_millis(), 3));
+    records.partition = on("", 2).partition;
+    trio.send(2, PartitionCommand::Append(records));
+    let take = |trio: &mut Trio, group| {
+        let queue = on(group, 2);
+        let ticket = trio.send(
+            2,
+            QueueCommand::Acquire(Acquire {
+                queue,
+                ..acquire("a", 9)
+            }),
+        );
+        match trio.await_reply(ticket) {
+            QueueReply::Acquired(result) => result.map(|acquired| ranges(&acquired)),
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!(take(&mut trio, "first"), Err(QueueError::Loading));
+    trio.nodes[0].is_cut = false;
+    trio.pass(7_000);
+    let taken = ["first", "second", "new"].map(|group| take(&mut trio, group).unwrap());
+    assert_eq!(taken, [vec![(0, 2, 1)], vec![(0, 2, 1)], vec![]]);
+}

@@ -281,3 +281,33 @@ fn a_letter_is_written_once_after_a_crash_and_again_when_its_record_dies_again()
     assert_eq!(rig.meters().shard.duplicates.get(), 1);
     assert_eq!(letters(&mut rig).len(), 3);
 }
+
+#[test]
+fn a_group_whose_dead_letters_wait_is_not_deleted_before_they_are_written() {
+    use api::error::GroupError;
+    use api::group::share::QueueWork;
+    use api::{GroupCommand, GroupReply};
+    let mut rig = rig(&[], &GROUP);
+    rig.create_offsets_topic();
+    let (group, work) = ("g".to_owned(), QueueWork::Start);
+    rig.ask(GroupCommand::AdmitToQueues { group, work }.into());
+    rig.fill("t", 1);
+    rig.take("a", 1);
+    rig.decide("a", (0, 0), REJECT);
+    let delete = |rig: &mut Rig| {
+        let group = "g".to_owned();
+        let origin = rig.send(GroupCommand::Delete { group }.into());
+        rig.pass_ms(1);
+        match rig.answer(origin) {
+            Some(Reply::Group(GroupReply::Deleted(result))) => result,
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!(delete(&mut rig), Err(GroupError::NonEmpty));
+    assert_eq!(rig.view().dead_letters_waiting, 1);
+    rig.create("dlq.t", &[CONSENT]);
+    rig.pass_ms(1);
+    assert_eq!((delete(&mut rig), letters(&mut rig).len()), (Ok(()), 1));
+    let described = rig.queue(QueueCommand::Describe(key()));
+    assert_eq!(described, QueueReply::Described(Ok(None)));
+}
