@@ -117,6 +117,16 @@ impl Reader {
         if let Some(resume) = self.saved_progress(key) {
             wanted.from = wanted.from.max(resume.from);
         }
+        if wanted.trust == Trust::Records {
+            // A lookup of "an hour ago" asks for a later time at each try. What was too old before is too old for it.
+            let is_earlier = |one: &&Resume| {
+                one.log == id && one.timestamp.is_some_and(|time| time <= wanted.timestamp)
+            };
+            let passed = self.resumes.iter().filter(is_earlier);
+            wanted.from = passed
+                .map(|one| one.from.min(one.upto))
+                .fold(wanted.from, Offset::max);
+        }
         self.searched = 0;
         while wanted.from < wanted.upto {
             match self.next_step(sources, id, wanted) {

@@ -137,9 +137,13 @@ fn headers_that_lie_cost_a_bounded_time_per_call_and_do_not_hide_what_is_behind_
         append(&mut world, 9_000, 10);
     }
     append(&mut world, 500, 500);
-    let mut yields = 0;
+    let mut yields = 0_u64;
     let found = wait(&mut world, |w| {
-        match w.store.find_timestamp(w.now, id, 400, Offset::MAX) {
+        // The time moves between the tries, as that of `by_duration` does.
+        match w
+            .store
+            .find_timestamp(w.now, id, 400 + i64::try_from(yields).unwrap(), Offset::MAX)
+        {
             TimeLookup::Yielded => {
                 yields += 1;
                 TimeLookup::Pending
@@ -150,6 +154,8 @@ fn headers_that_lie_cost_a_bounded_time_per_call_and_do_not_hide_what_is_behind_
     assert_eq!(found, TimeLookup::Found(Offset::new(BATCHES), 500));
     // Eight batches, each a little over half a mebibyte, are more than the bound.
     assert_eq!(yields, BATCHES / 8);
+    let earlier = world.store.find_timestamp(world.now, id, 10, Offset::MAX);
+    assert_eq!(earlier, TimeLookup::Found(Offset::ZERO, 10));
 }
 
 #[test]
