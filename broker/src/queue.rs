@@ -143,7 +143,7 @@ pub struct Core {
     /// Runs of all windows.
     runs: u64,
     /// Queues of all boards.
-    queues: u64,
+    pub(crate) queues: u64,
 }
 
 /// An action for the shard.

@@ -22,6 +22,9 @@ const READ_BYTES: usize = 64 << 10;
 /// How long an offset may be unreadable without a hole, as at the end of a repair.
 const STALL_MAX: Duration = Duration::from_secs(5);
 
+const UNREADABLE: &str =
+    "a part of the window cannot be read; fix: look for storage errors in the log";
+
 /// The reading of one log.
 #[derive(Debug)]
 pub struct Load {
@@ -108,6 +111,10 @@ impl Load {
             TimeLookup::Pending => return Step::Waiting,
             TimeLookup::Yielded => return Step::Read(usize::MAX),
         };
+        // The search passes holes by, and the last one may have held the start of the window.
+        if store.holes(log).any(|hole| hole.end == first) {
+            self.gap = Some(UNREADABLE);
+        }
         let is_far = |offset| store.bytes_from(log, offset) > Some(LOAD_BYTES_MAX);
         if is_far(first) {
             let mut near = end;
@@ -140,8 +147,7 @@ impl Load {
             return Step::Waiting;
         }
         (self.next, self.stalled_since) = (Some(hole.unwrap_or(rest).end), None);
-        self.gap =
-            Some("a part of the window cannot be read; fix: look for storage errors in the log");
+        self.gap = Some(UNREADABLE);
         Step::Read(0)
     }
 

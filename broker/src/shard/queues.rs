@@ -28,6 +28,9 @@ use crate::peer::{PeerOutput, Severity};
 use crate::queue::records::Replay;
 use crate::queue::{self, Board, Chart, Context, Core, Load, LoadStep, Needs, Source, Write};
 
+#[cfg(test)]
+mod tests;
+
 /// The series of the writes to side logs.
 pub(super) const SERIES: u64 = 7;
 /// How long a command waits for a load or the disk in a cluster, ms: less than an errand may take.

@@ -456,6 +456,6 @@ fn a_full_core_shortens_its_largest_window_and_says_so() {
         assert_eq!(rig.notices.is_empty(), number < 12, "{number}");
     }
     assert!(rig.notices[0].contains("for only 0 of 3600000 ms, because the core has no room"));
-    assert_eq!(rig.meters().shard.dedup_forgotten.get(), 57_344);
+    assert_eq!(rig.meters().shard.dedup_forgotten.get(), 2 * 57_344);
     assert_eq!(put(&mut rig, ids("quiet")), 0);
 }

@@ -227,6 +227,16 @@ impl Rig {
         self.run();
     }
 
+    /// Runs the held I/O, and holds back what follows from it.
+    pub(crate) fn release_one_step(&mut self) {
+        let (hold, ended) = (self.disk.hold, self.disk.release());
+        self.disk.hold = hold;
+        for (id, outcome) in ended {
+            self.feed(Input::Io { id, outcome });
+        }
+        self.run();
+    }
+
     /// Lets time pass; everything due on the way happens at its time.
     pub(crate) fn pass(&mut self, duration: Duration) {
         let until = self.now.instant.after(duration);

@@ -1,28 +1,11 @@
 //! Many queues at once.
 //!
-//! Owns: the tests of the limit of a core, and of the turns among the queues of a partition.
+//! Owns: the test of the turns among the queues of a partition.
 //! Never: looks inside; asks by command and reads replies.
 //! Invariants: no clock, no thread, no sleep.
 //! Source: docs/design/queues.md#proof.
 
-use model::ids::PartitionId;
-
 use super::*;
-
-fn queue_of(group: u32, partition: u32) -> QueueKey {
-    QueueKey {
-        group: format!("g{group:05}").into(),
-        partition: PartitionId::new(partition),
-        ..key()
-    }
-}
-
-fn start(group: u32, partition: u32) -> QueueCommand {
-    QueueCommand::SetStart {
-        queue: queue_of(group, partition),
-        start: Offset::ZERO,
-    }
-}
 
 #[test]
 fn every_queue_gets_its_turn_although_each_round_stirs_more_than_it_serves() {
@@ -31,7 +14,14 @@ fn every_queue_gets_its_turn_although_each_round_stirs_more_than_it_serves() {
     let until = rig.deadline(600_000);
     let mut last = None;
     for group in 0..600 {
-        let queue = queue_of(group, 0);
+        let queue = QueueKey {
+            group: format!("g{group:03}").into(),
+            ..key()
+        };
+        rig.queue(QueueCommand::SetStart {
+            queue: queue.clone(),
+            start: Offset::ZERO,
+        });
         rig.acquire(Acquire {
             queue: queue.clone(),
             lock_ms: Some(if group == 599 { 1_000 } else { 600_000 }),
@@ -48,23 +38,4 @@ fn every_queue_gets_its_turn_although_each_round_stirs_more_than_it_serves() {
         rig.woken(last?)
     });
     assert_eq!(woken, Some(true));
-}
-
-#[test]
-fn a_core_refuses_more_than_200000_queues_until_one_is_deleted() {
-    let mut rig = Rig::new();
-    rig.create_wide("t", 21);
-    for partition in 0..20 {
-        rig.queue(start(0, partition));
-        let more = (1..10_000).map(|group| start(group, partition).into());
-        rig.crowd(more.collect());
-        rig.replies.clear();
-    }
-    let refused = rig.queue(start(0, 20));
-    assert!(
-        matches!(refused.error(), Some(QueueError::LimitReached(why)) if why.contains("core has 200000")),
-        "{refused:?}"
-    );
-    rig.queue(QueueCommand::Delete(queue_of(7, 3)));
-    assert_eq!(rig.queue(start(0, 20)).error(), None);
 }

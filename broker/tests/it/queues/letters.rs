@@ -274,8 +274,13 @@ fn a_letter_is_written_once_after_a_crash_and_again_when_its_record_dies_again()
         assert_eq!(rig.requeue(&[0]), [Requeued::PutBack]);
     }
     rig.take("a", 1);
-    rig.decide("a", (0, 0), REJECT);
-    // The side log has not yet heard that the letter is written.
+    rig.disk.hold = Hold::Writes;
+    rig.send(settle("a", (0, 0), REJECT).into());
+    let is_written = (0..10).any(|_| {
+        rig.release_one_step();
+        letters(&mut rig).len() == 3
+    });
+    assert!(is_written, "and the side log has not heard of that yet");
     rig.restart();
     assert_eq!(rig.view().dead_letters_waiting, 0);
     assert_eq!(rig.meters().shard.duplicates.get(), 1);

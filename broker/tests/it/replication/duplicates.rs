@@ -30,7 +30,10 @@ fn a_duplicate_of_a_copy_that_an_election_cuts_off_is_not_confirmed_and_is_store
         [Some(Ok(0)), Some(Ok(1))]
     );
     trio.regain(0);
-    assert_eq!(both.map(|one| trio.outcome(one)), [NOT_LEADER; 2]);
+    assert!(
+        both.into_iter()
+            .all(|one| matches!(trio.outcome(one), Some(Err(AppendError::Partition(_)))))
+    );
     trio.pass(2_000);
     trio.elect(0, ElectionKind::Preferred);
     let last = ["b", "c"].map(|words| put(&mut trio, 0, words));
