@@ -150,7 +150,12 @@ async fn store_all(
     // All partitions wait for the device together.
     let stored = batches.iter().map(|(partition, indexes)| {
         let chosen = indexes.iter().filter_map(|index| records.get(*index));
-        store_each(cores, (topic, *partition, acks), chosen.collect(), expects.clone())
+        store_each(
+            cores,
+            (topic, *partition, acks),
+            chosen.collect(),
+            expects.clone(),
+        )
     });
     let stored = join_all(stored).await;
     for (indexes, stored) in batches.into_values().zip(stored) {
