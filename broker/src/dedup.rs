@@ -20,7 +20,7 @@ use model::batch::{
     stamp_max_timestamp, stamp_stage,
 };
 use model::ids::ProducerId;
-use model::instructions::{ID, instruction_named};
+use model::instructions::ID;
 use model::limits::dedup::{ID_BYTES_MAX, STAMP_SLACK_MS};
 use model::map::FastSet;
 use model::offset::Offset;
@@ -44,7 +44,7 @@ pub struct Verdict {
     first: Option<Offset>,
     /// Whether a first copy does not lie at the same distance from `first` as its duplicate.
     is_scattered: bool,
-    /// Whether a record has another instruction.
+    /// Whether a record has another header of ours, which may be an instruction.
     pub has_instructions: bool,
 }
 
@@ -66,7 +66,8 @@ impl Ids {
         for record in Records::open(batch, info, &mut scratch)? {
             let record = record?;
             let mut names = record.headers.map(|(name, _)| name);
-            verdict.has_instructions |= names.any(|name| instruction_named(name).is_some());
+            verdict.has_instructions |=
+                names.any(|name| name.starts_with(b"rmq-") && name != ID.as_bytes());
             let Some(id) = id_of(&record) else {
                 continue;
             };

@@ -211,8 +211,11 @@ fn a_refused_batch_leaves_no_id_behind() {
             "{why}"
         );
     }
-    let delayed = crate::delays::records(&[("c", "rmq-id=c"), ("d", "rmq-delay=1s")]);
-    assert!(rig.append("t", delayed).is_err());
+    rig.alter("t", "rapidmq.priority.levels", "2");
+    for wrong in ["rmq-delay=1s", "rmq-priority=9"] {
+        let batch = crate::delays::records(&[("c", "rmq-id=c"), ("d", wrong)]);
+        assert!(rig.append("t", batch).is_err(), "{wrong}");
+    }
     rig.disk.free = 0;
     rig.pass(20 * SECOND);
     assert_eq!(rig.append("t", ids("e")), Err(AppendError::DiskFull));
@@ -344,9 +347,12 @@ fn appends_wait_in_their_order_while_the_ids_are_read() {
     let early = [sequenced(0, "a c"), sequenced(2, "x=-"), ids("b")];
     let early = early.map(|batch| rig.send_append("t", batch));
     let joined = send_in(&mut rig, (producer, 0), "c");
-    let (append, end) = (append("t", ids("d")), Offset::new(6));
+    let (append, expects) = (
+        append("t", ids("d")),
+        api::keys::Expects::End(Offset::new(6)),
+    );
     let conditional =
-        rig.send(PartitionCommand::AppendIf(Box::new(AppendIf { append, end })).into());
+        rig.send(PartitionCommand::AppendIf(Box::new(AppendIf { append, expects })).into());
     assert_eq!(
         rig.appended(conditional),
         Some(Err(PartitionError::Busy.into()))
