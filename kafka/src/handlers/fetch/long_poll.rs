@@ -270,11 +270,7 @@ impl LongPoll {
                 let mut bytes: usize = records.iter().map(Bytes::len).sum();
                 // `retain` costs time even when it removes nothing.
                 if records.iter().any(|chunk| chunk.len() <= CARRIER_BYTES_MAX) {
-                    records.retain(|chunk| !chunk.is_empty());
-                    // Otherwise the reader of a sparse view would be answered for every record that it does not get.
-                    if self.phase == Phase::Probing && is_carrier(&records) {
-                        (bytes, self.has_carrier) = (0, true);
-                    }
+                    bytes = count_small(&mut records, self.phase, &mut self.has_carrier);
                 }
                 if part.records.is_empty() {
                     part.records = records;
@@ -451,6 +447,19 @@ impl Gather for LongPoll {
         let grace = Duration::from_millis(LONG_POLL_GRACE_MS);
         (self.phase == Phase::Parked).then(|| self.deadline.after(grace))
     }
+}
+
+/// Drops empty chunks, and returns the bytes that count. A probe's carrier does not count, or the reader of a sparse view
+/// would be answered for every record that it does not get.
+#[cold]
+#[inline(never)]
+fn count_small(records: &mut Records, phase: Phase, has_carrier: &mut bool) -> usize {
+    records.retain(|chunk| !chunk.is_empty());
+    if phase == Phase::Probing && is_carrier(records) {
+        *has_carrier = true;
+        return 0;
+    }
+    records.iter().map(Bytes::len).sum()
 }
 
 fn is_carrier(records: &Records) -> bool {
