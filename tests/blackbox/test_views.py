@@ -16,7 +16,7 @@ from https import secured
 from mirroring import Mirror
 from test_backup import back_up, restored
 from test_delays import JSON, create, named, read, send
-from test_http_api import Http
+from test_http_api import Followed, Http
 
 EU, US = {"region": "eu"}, {"region": "us"}
 FILTER = 'header.region == "eu"'
@@ -106,6 +106,18 @@ if os.environ.get("TEST_SOAK"):
             send(shared.address, client, [("last", EU)])
             assert reader.stdout.read().split() == [f"last@{END}"]
 
+    def test_a_view_follows_its_source_to_another_broker(tmp_path):
+        with Cluster(tmp_path, cores=(1, 2, 1)) as cluster:
+            cluster.create("ticks", replicas=1)
+            cluster.wait_in_sync(view(cluster.nodes[0], "ticks.eu", "ticks"), 1)
+            send(cluster.bootstrap, "ticks", [("x", US), ("a", EU)])
+            target = cluster.partitions("ticks")[0]["leader_id"] % 3 + 1
+            assert "is a view" in cluster.nodes[0].cluster("reassign", f"ticks.eu/0={target}", "--yes").stderr
+            done = cluster.nodes[0].cluster("reassign", f"ticks/0={target}", "--yes")
+            assert done.returncode == 0, done.stderr
+            wait_until("the move", lambda: all(cluster.partitions("ticks.eu", node)[0]["replica_nodes"] == [target] for node in cluster.nodes), 120)
+            assert named(read(cluster.bootstrap, "ticks.eu")) == ["a@1"]
+
     def test_a_mirror_copies_what_a_view_shows_into_a_topic(shared, sparse, broker):
         mirror = Mirror(broker)
         mirror.create(shared.address, "--topics", sparse)
@@ -191,6 +203,15 @@ def test_a_view_is_marked_and_what_needs_a_log_is_refused_with_its_fix(shared, s
     assert shared.cli("txn", "list").returncode == 0
 
 
+def test_a_stream_of_events_follows_a_view(shared):
+    create(shared, "live", {})
+    stream = Followed(Http(shared.http), f"/v1/topics/{view(shared, 'live.eu', 'live')}/records?from=start")
+    for offset in (1, 4):
+        send(shared.address, "live", [("x", US), ("a", EU), ("x", US)])
+        assert [one["offset"] for one in json.loads(stream.event()["data"])["records"]] == [offset]
+    stream.connection.close()
+
+
 def test_a_late_reader_gets_the_newest_record_of_each_key(shared):
     create(shared, "prices", {"rapidmq.keys.index": "true"})
     view(shared, "prices.now", "prices", "--newest")
@@ -242,7 +263,7 @@ def test_a_reader_of_a_view_outlives_the_killed_leader_of_three(tmp_path):
         cluster.create("ticks")
         leader = cluster.leader("ticks")
         others = [node for node in cluster.nodes if node is not leader]
-        view(others[0], "ticks.eu", "ticks")
+        cluster.wait_in_sync(view(others[0], "ticks.eu", "ticks"))
         records = [(str(number), EU if number % 10 == 9 else US) for number in range(200)]
         consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "none", "enable.auto.commit": False, "log_level": 0})
         consumer.assign([TopicPartition("ticks.eu", 0, 0)])

@@ -86,6 +86,8 @@ fn locate_all(image: &Image, moves: &[Move]) -> Result<Vec<Wanted>, PlanError> {
     let mut seen = BTreeSet::new();
     let each = moves.iter().map(|one| {
         let name = || format!("{}/{}", one.topic, one.partition);
+        let refused = |error| PlanError::Refused(name(), error);
+        image.refuse_view(&one.topic).map_err(refused)?;
         let tp = image.topic_by_name(&one.topic).map(|topic| TopicPartition {
             topic: topic.id,
             partition: one.partition,
