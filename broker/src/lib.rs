@@ -31,7 +31,7 @@ mod schema;
 pub mod security;
 pub mod shard;
 pub mod txn;
-pub mod view;
+mod view;
 
 pub use config::BrokerConfig;
 pub use ports::{ControlPort, CoreMessage, CorePort, Proposal, Wish};

@@ -132,7 +132,7 @@ impl Step {
                 MetadataResult::Each(vec![Ok(())])
             }
             MetadataCommand::KeepAuditHead(broker, head) => self.keep_audit_head(*broker, head),
-            MetadataCommand::DeleteTopics(ids) => self.each(ids, Self::delete),
+            MetadataCommand::DeleteTopics(ids) => self.delete_all(ids),
             MetadataCommand::CreatePartitions(requests) => self
                 .each(requests, |step, (name, added, old)| {
                     step.add_partitions(name, added, *old)
@@ -333,10 +333,6 @@ impl Step {
     fn delete(&mut self, id: &TopicId) -> Result<(), MetadataError> {
         if let Some(view) = self.image.view(*id).cloned() {
             self.delete_view(&view);
-            return Ok(());
-        }
-        // A request may name a view behind its source, which has taken the view along.
-        if self.image.tombstones.get(id) == Some(&self.image.index) {
             return Ok(());
         }
         let topic = self

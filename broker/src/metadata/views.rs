@@ -5,6 +5,8 @@
 //! Invariants: the source of a view exists, and is neither internal nor a view. A view keeps its source.
 //! Source: docs/design/views.md#metadata, ADR-0058.
 
+mod rule;
+
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -22,7 +24,8 @@ use super::configs::{change, topic_key};
 use super::image::ConfigMap;
 use super::{Image, TopicSpec, TopicState, headers, names};
 use crate::config::BrokerConfig;
-use crate::view::{Lens, Rule};
+pub(crate) use rule::Lens;
+pub use rule::Rule;
 
 /// A topic without a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -322,6 +325,7 @@ pub fn name_source(view: &ViewState, change: &mut ConfigChange) {
 
 /// The configs of a view after a change.
 pub(super) fn changed(view: &ViewState, wanted: &ConfigChange) -> Result<ConfigMap, MetadataError> {
+    debug_assert!(view.configs.contains_key(OF), "a view names its source");
     let after = change::changed(&view.configs, wanted, |_| String::new())?;
     let names_source = |(key, op, _): &(String, ConfigOp, _)| key == OF && *op == ConfigOp::Set;
     if after.get(OF) != view.configs.get(OF) {

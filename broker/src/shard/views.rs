@@ -25,7 +25,8 @@ use super::{Due, Phase, Shard};
 use crate::deadlines::TimerId;
 use crate::keys::KeyIndex;
 use crate::metadata::Change;
-use crate::view::{Keys, Lens, Need, Scan, Step, Tally, Turn};
+use crate::metadata::views::Lens;
+use crate::view::{Keys, Need, Scan, Step, Tally, Turn};
 
 /// What a turn costs besides its reads, in bytes.
 const TURN_COST_BYTES: usize = 1_024;
@@ -375,6 +376,7 @@ impl Shard {
     }
 
     fn interrupt(&self, reader: &mut Reader) -> Result<Fetched, ReadError> {
+        debug_assert!(reader.timer.is_none(), "the fetch has left the table");
         let log = reader.place.0;
         let bounds = self.visible(log).ok_or(PartitionError::NotLeader)?;
         Ok(reader.scan.finish(&self.store, log, &bounds))
@@ -406,6 +408,7 @@ impl Shard {
             let due = self.deadlines.cancel(timer);
             debug_assert_eq!(due, Due::View(origin), "the timer is this fetch's");
         }
+        debug_assert!(self.log_watchers > 0, "every reader is counted");
         self.log_watchers -= 1;
         let log = reader.place.0;
         let others = self.views.of_log.get_mut(&log)?;

@@ -19,8 +19,8 @@ use model::offset::Offset;
 use model::time::Now;
 use storage::{LogId, ReadBudget, ReadOutcome, Store, TimeLookup};
 
-use super::Rule;
 use super::answer::Answer;
+use crate::metadata::views::Lens;
 use crate::partition::Visible;
 use crate::partition::fetch::{check, empty};
 
@@ -30,16 +30,6 @@ const RECORD_COST_BYTES: usize = 64;
 const READ_COST_BYTES: usize = 1_024;
 /// Compressing a byte costs as much as scanning so many.
 const PACKING_COST: usize = 8;
-
-/// What a view shows, with the expiry of its source.
-#[derive(Clone, Debug)]
-pub(crate) struct Lens {
-    pub(crate) rule: Rule,
-    /// `rapidmq.ttl.ms` of the source.
-    pub(crate) ttl_ms: Option<i64>,
-    /// Whether the source acts on `rmq-ttl` and `rmq-expire-at`.
-    pub(crate) obeys_headers: bool,
-}
 
 /// The key index of a partition, as a scan uses it.
 #[derive(Clone, Copy)]
@@ -188,6 +178,7 @@ impl Scan {
 
     /// Checks the reader's position, and moves a reader that is too far behind. Returns the answer if there is one already.
     fn enter(&mut self, turn: &mut Turn<'_>) -> Option<Step> {
+        debug_assert!(self.blank_upto <= self.at, "a blank range was scanned");
         let (rule, bounds) = (&self.lens.rule, turn.bounds);
         if self.has_records() {
             return (self.at < bounds.log_start).then(|| self.done(turn));
@@ -217,6 +208,7 @@ impl Scan {
     }
 
     fn advance(&mut self, turn: &mut Turn<'_>) -> Step {
+        debug_assert!(self.is_checked, "the reader's position is in the log");
         let until = self.fetch.wait_until;
         let may_wait = until.is_some_and(|until| until > turn.now.instant);
         let is_late = until.is_some() && !may_wait;
@@ -283,6 +275,7 @@ impl Scan {
         let Jump::Seeking(time, end) = self.jump else {
             return None;
         };
+        debug_assert!(!self.has_records(), "a jump may wait for the disk");
         self.spend(turn, ROUND_WORK_BYTES);
         match turn.store.find_timestamp(turn.now, turn.log, time, end) {
             TimeLookup::Pending => return Some(Step::Wait(Need::Device)),
@@ -341,6 +334,7 @@ impl Scan {
         info: &BatchInfo,
         scratch: &mut Vec<u8>,
     ) -> bool {
+        debug_assert_eq!(info.len(), batch.len(), "the header describes this batch");
         scratch.clear();
         let mut tally = turn.tally;
         let shown = self.judge_all((turn, &mut tally), (batch, info), scratch);

@@ -6,10 +6,11 @@
 //! Source: docs/design/views.md#metadata.
 
 use api::metadata::ConfigChange;
+use model::ids::TopicId;
 
 use super::super::image::ConfigMap;
 use super::super::views::{self, ViewState};
-use super::super::{Change, TopicSpec};
+use super::super::{Change, MetadataResult, TopicSpec};
 use super::Step;
 use super::replicas::Outcome;
 
@@ -36,6 +37,21 @@ impl Step {
                 .put_view(ViewState::new(own, view.source, configs));
         }
         Ok(())
+    }
+
+    /// Deletes topics and views. A request may name a view behind its source, which has taken the view along by then.
+    pub(super) fn delete_all(&mut self, ids: &[TopicId]) -> MetadataResult {
+        let before = self.image.clone();
+        self.each(ids, |step, id| match before.view(*id) {
+            Some(view) if step.image.is_deleted(view.source) => {
+                debug_assert!(
+                    step.image.view(*id).is_none(),
+                    "a view ends with its source"
+                );
+                Ok(())
+            }
+            Some(_) | None => step.delete(id),
+        })
     }
 
     pub(super) fn delete_view(&mut self, view: &ViewState) {
