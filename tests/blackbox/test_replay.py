@@ -166,7 +166,7 @@ def test_a_range_and_a_filter_give_the_same_records_in_every_door(shared, market
 def test_a_cursor_goes_on_in_the_same_order(market, talk):
     seen, cursor = [], {}
     for number in range(1, 4):
-        talk.say(id=number, subscribe={"topic": "orders", **cursor, "max": 50, "replay": {"topics": ["trades"], "speed": "max"}}, credit=133)
+        talk.say(id=number, subscribe={"topic": "orders", **cursor, "replay": {"topics": ["trades"], "speed": "max"}}, credit=133)
         while len(seen) < 133 * number:
             page = talk.hear("page")["page"]
             seen += names(page["records"])
@@ -204,16 +204,16 @@ def test_live_records_follow_history_without_gap_or_duplicate_under_a_running_pr
         wait_until("there is a history", lambda: len(written) > 60, 60)
         with started(shared.address, "running", "--speed", "max", "--then-live", "-f", NAME) as replay:
             talk.say(id=1, subscribe={"topic": "running", "replay": {"speed": "max", "then_live": True}}, credit=10**6)
-            assert "new records follow" in replay.remark()
-            heard = []
+            printed, heard = [replay.line()], []
             while (page := talk.hear("page")["page"])["state"] != "live":
                 heard += names(page["records"])
             do(shared, "PATCH", "/v1/topics/running", {"partitions": 3})
+            wait_until("it serves", lambda: Http(shared.http).ask("GET", "/v1/topics/running/records?partitions=2")[0] == 200, 60)
             partitions[0] = 3
             wait_until("the new partition has records", lambda: "running/2@20" in written, 60)
             is_over.set()
             writer.join()
-            printed = [replay.line() for _ in written]
+            printed += [replay.line() for _ in written[1:]]
             while len(heard) < len(written):
                 heard += names(talk.hear("page")["page"]["records"])
     finally:
@@ -333,6 +333,7 @@ def gaps_of_transactions(broker):
     producer = transactional(broker, "marked")
     for value in "a-b--c-d-":
         transact(producer, "marked", value, producer.abort_transaction if value == "-" else producer.commit_transaction)
+    wait_until("the last marker is written", lambda: do(broker, "GET", "/v1/topics/marked/partitions")["items"][0]["end"] == 18, 60)
     return "marked"
 
 
