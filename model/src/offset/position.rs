@@ -66,9 +66,9 @@ impl Place {
 /// When a clock in UTC last showed `09:30`, `09:30:15` or `@09:30`.
 fn last_shown_ms(text: &str, now_ms: i64) -> Option<i64> {
     let clock = text.strip_prefix('@').unwrap_or(text);
-    let is_clock = clock
-        .bytes()
-        .all(|byte| byte.is_ascii_digit() || byte == b':');
+    // With fewer digits, the cursor `0:42` would pass for a time.
+    let is_pair = |part: &str| part.len() == 2 && part.bytes().all(|byte| byte.is_ascii_digit());
+    let is_clock = clock.split(':').all(is_pair);
     let of_day = date_ms(&format!("1970-01-01T{clock}")).filter(|_| is_clock)?;
     now_ms.checked_sub(now_ms.checked_sub(of_day)?.rem_euclid(DAY_MS))
 }

@@ -62,7 +62,7 @@ fn a_time_of_day_is_the_last_one_and_an_end_is_the_next_after_its_start() {
         (at(50), at(40))
     );
     assert_eq!(
-        (parse("24:00"), parse("9:"), parse("+9:30")),
+        (parse("24:00"), parse("0:42"), parse("+9:30")),
         (None, None, None)
     );
 }
