@@ -3,7 +3,7 @@
 //! Owns: the partition of a key, and the offset as an entity tag.
 //! Never: keeps a value; every read asks the leader.
 //! Invariants: a value comes back byte for byte, and never with a type that a browser would execute.
-//! Source: docs/keys.md, docs/design/keys.md#lookups; RFC 9110 section 8.8.3.
+//! Source: docs/keys.md#over-http, docs/design/keys.md#lookups; RFC 9110 section 8.8.3.
 
 use api::Problem;
 use api::keys::KeyWish;

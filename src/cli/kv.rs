@@ -3,7 +3,7 @@
 //! Owns: the verbs, and their conditions as headers.
 //! Never: tries a failed condition again.
 //! Invariants: `get` prints a value byte for byte. Keys travel as base64, so no client or proxy rewrites one.
-//! Source: docs/keys.md.
+//! Source: docs/keys.md#compare-and-set.
 
 use std::io::{IsTerminal as _, Read as _};
 
