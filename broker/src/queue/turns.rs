@@ -19,6 +19,8 @@ pub(super) struct Turns {
     streak: u8,
     /// The lower level that had the last turn.
     last: u8,
+    /// A bit for each level that was passed over since its last hand-out.
+    passed: u8,
     /// With weights: how far each level is ahead of its share.
     ahead: [u64; LEVELS_MAX],
 }
@@ -37,13 +39,20 @@ impl Turns {
     fn highest_first(&mut self, busy: &[u8]) -> Option<u8> {
         debug_assert!(self.streak <= STREAK_MAX, "a streak ends");
         let (highest, lower) = busy.split_last()?;
+        self.passed = lower.iter().fold(self.passed, |all, one| all | (1 << one));
+        let mut level = *highest;
         if lower.is_empty() || self.streak < STREAK_MAX {
             self.streak = if lower.is_empty() { 0 } else { self.streak + 1 };
-            return Some(*highest);
+        } else {
+            // A level must not miss its turn because it happens to be the highest just then.
+            let is_owed = self.passed & (1 << level) != 0;
+            let owed = if is_owed { busy } else { lower };
+            let next = owed.iter().rfind(|level| **level < self.last);
+            level = *next.or(owed.last())?;
+            (self.streak, self.last) = (0, level);
         }
-        let next = lower.iter().rfind(|level| **level < self.last);
-        (self.streak, self.last) = (0, *next.or(lower.last())?);
-        Some(self.last)
+        self.passed &= !(1 << level);
+        Some(level)
     }
 
     fn by_weight(&mut self, busy: &[u8], weights: &[u32]) -> Option<u8> {

@@ -126,12 +126,12 @@ impl World {
         self.streak = 0;
     }
 
-    /// The highest level goes first, and the sixteenth hand-out that would pass a lower one over does not.
+    /// The highest level goes first, except in the sixteenth hand-out that would pass a lower one over.
     fn check_turn(&mut self, level: u8) {
         let highest = self.ready().map(|at| self.level(at)).max();
         let has_lower = self.ready().any(|at| Some(self.level(at)) < highest);
         let is_lower_turn = has_lower && self.streak == 15;
-        assert_eq!(Some(level) < highest, is_lower_turn);
+        assert!(Some(level) == highest || is_lower_turn);
         self.streak = if has_lower && !is_lower_turn {
             self.streak + 1
         } else {
