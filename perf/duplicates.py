@@ -49,7 +49,8 @@ def frames(count, header):
 def rate(broker, configs, requests):
     """Records a second into a new topic."""
     port, connection = Http(broker.http), Connection.to(broker.address)
-    assert port.ask("POST", "/v1/topics", {"name": TOPIC, "partitions": 1, "configs": configs})[0] == 201
+    status, answer = port.ask("POST", "/v1/topics", {"name": TOPIC, "partitions": 1, "configs": configs})
+    assert status == 201, answer
     began = time.perf_counter()
     for number in range(len(requests) + IN_FLIGHT):
         if number >= IN_FLIGHT:
