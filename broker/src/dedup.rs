@@ -179,6 +179,7 @@ impl Verdict {
 
 impl Entry {
     fn of(offset: Offset, info: &BatchInfo, arrival_ms: i64) -> Self {
+        debug_assert!(!info.is_control, "a marker has no id");
         let writer = info.producer.filter(|_| info.is_transactional);
         Self {
             offset,

@@ -158,6 +158,7 @@ impl Load {
         (store, log): (&Store, LogId),
         (batch, info): (&[u8], &BatchInfo),
     ) -> usize {
+        debug_assert_eq!(info.len(), batch.len(), "the header describes this batch");
         let (instant_ms, wall_ms) = self.began_ms;
         let latest_ms = info.max_timestamp.saturating_add(STAMP_SLACK_MS);
         let age_ms = wall_ms.saturating_sub(latest_ms).max(0);

@@ -151,6 +151,10 @@ impl Ids {
             );
             newest.newest_ms = newest.newest_ms.max(entry.arrival_ms);
             newest.entries.insert(hash, entry);
+            debug_assert!(
+                newest.entries.len() <= GENERATION_IDS_MAX,
+                "no table grows for long"
+            );
         }
     }
 }
