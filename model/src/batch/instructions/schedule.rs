@@ -5,6 +5,8 @@
 //! Invariants: a schedule that parses has an occurrence in any span of 40 years. Each search takes a bounded number of steps.
 //! Source: docs/design/delays.md#schedules, POSIX crontab.
 
+use std::ops::Range;
+
 use super::{span_ms, whole, zone_ms};
 use crate::limits::delay::{PERIOD_MS_MAX, PERIOD_MS_MIN};
 use crate::time::words::date_of;
@@ -133,8 +135,7 @@ impl Cron {
     fn next(&self, after_ms: i64) -> Option<i64> {
         let first = self.minute_of(after_ms) + 1;
         let today = first.div_euclid(DAY_MINUTES);
-        let mut days = (today..=today + PAUSE_DAYS_MAX).filter(|day| self.has_day(*day));
-        days.find_map(|day| {
+        self.days_of(today, today + PAUSE_DAYS_MAX).find_map(|day| {
             let (hour, minutes) = self.hours_of(day, (first, i64::MAX / 2)).next()?;
             Some(self.time_of(hour + i64::from(minutes.trailing_zeros())))
         })
@@ -144,7 +145,7 @@ impl Cron {
         let (first, last) = (self.minute_of(after_ms) + 1, self.minute_of(last_ms));
         let today = last.div_euclid(DAY_MINUTES);
         let since = first.div_euclid(DAY_MINUTES).max(today - PAUSE_DAYS_MAX);
-        let days = (since..=today).filter(|day| self.has_day(*day));
+        let days = self.days_of(since, today);
         let hours = days.flat_map(|day| self.hours_of(day, (first, last)));
         hours.fold((0, 0), |(count, _), (hour, minutes)| {
             let latest = self.time_of(hour + i64::from(minutes.ilog2()));
@@ -163,15 +164,26 @@ impl Cron {
         })
     }
 
-    fn has_day(&self, day: i64) -> bool {
-        let (_, month, of_month) = date_of(day);
+    /// The days from `first` to `last` that have occurrences. It goes by months, because one batch can hold a million lines that
+    /// pause for decades.
+    fn days_of(&self, first: i64, last: i64) -> impl Iterator<Item = i64> {
+        let months =
+            std::iter::successors(Some(month_of(first)), |(_, days)| Some(month_of(days.end)));
+        let months = months.take_while(move |(_, days)| days.start <= last);
+        let months = months.filter(|(month, _)| has(self.months, *month));
+        months.flat_map(move |(_, days)| {
+            let wanted = days.start.max(first)..days.end.min(last + 1);
+            wanted.filter(move |day| self.has_day(*day, day - days.start + 1))
+        })
+    }
+
+    fn has_day(&self, day: i64, of_month: i64) -> bool {
         // 1 January 1970 was a Thursday.
         let is_weekday = has(self.weekdays, (day + 4).rem_euclid(7));
-        let is_day = match self.is_either_day {
+        match self.is_either_day {
             true => is_weekday || has(self.days, of_month),
             false => is_weekday && has(self.days, of_month),
-        };
-        is_day && has(self.months, month)
+        }
     }
 
     /// Minutes since 1970 on the line's own clock.
@@ -182,6 +194,15 @@ impl Cron {
     const fn time_of(&self, minute: i64) -> i64 {
         minute * MINUTE_MS - self.zone_ms
     }
+}
+
+/// The month of a day since 1970, and all its days.
+fn month_of(day: i64) -> (i64, Range<i64>) {
+    let (_, month, of_month) = date_of(day);
+    let start = day - of_month + 1;
+    // No month is longer, so this day lies in the next one.
+    let (_, _, of_next) = date_of(start + 31);
+    (month, start..start + 32 - of_next)
 }
 
 const fn has(bits: u64, value: i64) -> bool {
