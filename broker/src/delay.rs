@@ -114,6 +114,8 @@ pub struct Turn<'a> {
     pub wall_ms: i64,
     /// Bytes that may still be read.
     pub budget: usize,
+    /// Bytes of log between two checkpoints, at least.
+    pub checkpoint_bytes: usize,
     /// The meters of the core.
     pub meters: &'a ShardMeters,
 }

@@ -400,6 +400,9 @@ pub mod delay {
     pub const PERIOD_MS_MIN: i64 = 1_000;
     /// The longest period of a schedule, ms.
     pub const PERIOD_MS_MAX: i64 = DELAY_MS_MAX;
+    /// Memory of the waiting records of one batch while they are copied, besides `max.message.bytes`. A header of two bytes
+    /// takes 64, so a small compressed batch could take gigabytes.
+    pub const WAITING_BYTES_MAX: usize = 64 << 20;
     /// Schedules of one partition.
     pub const SCHEDULES_MAX: usize = 10_000;
     /// Bytes of the record of one schedule.

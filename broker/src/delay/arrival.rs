@@ -9,7 +9,9 @@ use api::error::AppendError;
 use model::batch::{BatchInfo, Record, Records, Stage, stamp_max_timestamp, stamp_stage};
 use model::instructions::{DELIVER_AT, EXPIRE_AT, Instructions, SCHEDULE, Wait, is_waiting_header};
 use model::limits::BATCH_BYTES_MAX;
-use model::limits::delay::{SCHEDULE_BYTES_MAX, SCHEDULES_BYTES_MAX, SCHEDULES_MAX};
+use model::limits::delay::{
+    SCHEDULE_BYTES_MAX, SCHEDULES_BYTES_MAX, SCHEDULES_MAX, WAITING_BYTES_MAX,
+};
 use model::offset::Offset;
 use model::time::Instant;
 
@@ -71,20 +73,23 @@ impl Timers {
             return refuse_waiting(arrival.topic, batch, info);
         }
         let now_ms = self.clock.read(arrival.instant, arrival.wall_ms);
-        let (mut is_parked, mut room) = (false, Room::default());
+        self.schedules.revoke(arrival.offset);
+        let (mut waiting_bytes, mut room) = (0, Room::default());
         each_record(batch, info, |record| {
-            let wait = checked(record)?.wait(now_ms);
-            is_parked |= wait.is_some();
+            let Some(wait) = checked(record)?.wait(now_ms) else {
+                return Ok(());
+            };
+            waiting_bytes += Message::bytes_of(record);
+            self.check_memory(waiting_bytes)?;
             match wait {
-                None => Ok(()),
-                Some(Wait::Until(due_ms)) => self.check_delay(arrival, record, due_ms - now_ms),
-                Some(Wait::Repeating(_)) => self.check_schedule(arrival, record, &mut room),
+                Wait::Until(due_ms) => self.check_delay(arrival, record, due_ms - now_ms),
+                Wait::Repeating(_) => self.check_schedule(arrival, record, &mut room),
             }
         })?;
         if room.bytes > 0 {
             self.schedules.promise(arrival.offset, room);
         }
-        if is_parked {
+        if waiting_bytes > 0 {
             debug_assert!(
                 now_ms >= arrival.wall_ms,
                 "a delay begins no earlier than its arrival"
@@ -93,6 +98,17 @@ impl Timers {
             stamp_stage(batch, Stage::Parked);
         }
         Ok(())
+    }
+
+    /// A pass holds all due records of a batch in memory.
+    fn check_memory(&self, bytes: usize) -> Result<(), String> {
+        let most = WAITING_BYTES_MAX + self.policy.batch_bytes_max;
+        if bytes <= most {
+            return Ok(());
+        }
+        Err(format!(
+            "the waiting records of one batch may take {most} bytes of memory, with 64 for each record and header; fix: send smaller batches"
+        ))
     }
 
     fn check_delay(&self, at: &Arrival<'_>, record: &Record<'_>, ms: i64) -> Result<(), String> {
@@ -127,7 +143,7 @@ impl Timers {
         if record.value.is_none() {
             return Ok(());
         }
-        let bytes = Message::of(record).bytes() + schedule_text(record).len();
+        let bytes = Message::bytes_of(record) + schedule_text(record).len();
         if bytes > SCHEDULE_BYTES_MAX {
             return Err(format!(
                 "a schedule may have {SCHEDULE_BYTES_MAX} bytes, not {bytes}; fix: send a reference instead of the data"

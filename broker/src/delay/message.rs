@@ -25,16 +25,8 @@ pub(super) struct Message {
 
 impl Message {
     pub(super) fn of(record: &Record<'_>) -> Self {
-        // The id of a schedule is not that of its occurrences, which another topic would take for duplicates.
-        let mut names = record.headers.map(|(name, _)| name);
-        let is_schedule = names.any(|name| name == SCHEDULE.as_bytes());
-        let is_kept = |(name, _): &(&[u8], Option<&[u8]>)| {
-            let is_ours = [PARKED_AT, MISSED, PASS].map(str::as_bytes).contains(name);
-            let is_shared_id = is_schedule && *name == ID.as_bytes();
-            !is_ours && !is_shared_id && !is_waiting_header(name)
-        };
         let copy = Bytes::copy_from_slice;
-        let headers = record.headers.filter(is_kept);
+        let headers = kept_headers(record);
         Self {
             key: record.key.map(copy),
             value: record.value.map(copy),
@@ -44,6 +36,14 @@ impl Message {
         }
     }
 
+    /// The memory that the message of a record would take.
+    pub(super) fn bytes_of(record: &Record<'_>) -> usize {
+        let len = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+        let headers = kept_headers(record);
+        let headers = headers.map(|(name, value)| OVERHEAD_BYTES + name.len() + len(value));
+        OVERHEAD_BYTES + len(record.key) + len(record.value) + headers.sum::<usize>()
+    }
+
     /// Its memory, which is more than it takes in a batch.
     pub(super) fn bytes(&self) -> usize {
         let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
@@ -51,6 +51,17 @@ impl Message {
         let headers = headers.map(|(name, value)| OVERHEAD_BYTES + name.len() + len(value));
         OVERHEAD_BYTES + len(&self.key) + len(&self.value) + headers.sum::<usize>()
     }
+}
+
+fn kept_headers<'a>(record: &Record<'a>) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> {
+    // The id of a schedule is not that of its occurrences, which another topic would take for duplicates.
+    let mut names = record.headers.map(|(name, _)| name);
+    let is_schedule = names.any(|name| name == SCHEDULE.as_bytes());
+    record.headers.filter(move |(name, _)| {
+        let is_ours = [PARKED_AT, MISSED, PASS].map(str::as_bytes).contains(name);
+        let is_shared_id = is_schedule && *name == ID.as_bytes();
+        !is_ours && !is_shared_id && !is_waiting_header(name)
+    })
 }
 
 /// The text of a record's schedule.

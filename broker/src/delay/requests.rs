@@ -19,6 +19,9 @@ use model::offset::Offset;
 use super::blocks::Block;
 use super::{Halt, Stored, Timers, Turn, note};
 
+/// What a walk over one block or schedule in memory costs, in bytes of the budget.
+const ENTRY_COST_BYTES: usize = 32;
+
 /// A request without an answer.
 #[derive(Debug)]
 pub(super) struct Request {
@@ -85,7 +88,9 @@ impl Timers {
                     let listing = request
                         .listing
                         .get_or_insert_with(|| self.begin_list(count));
-                    self.list(turn, listing).map(Some)
+                    let listed = self.list(turn, listing).map(Some);
+                    turn.spend(ENTRY_COST_BYTES * (self.blocks.all().len() + self.schedules.len()));
+                    listed
                 }
                 DelayWish::Cancel(offset) => self.cancel(turn, request.origin, offset),
             };
@@ -95,6 +100,10 @@ impl Timers {
                     self.requests.push_front(request);
                     return Err(halt);
                 }
+            }
+            // A request that reads nothing may still walk the whole state.
+            if turn.budget == 0 && !self.requests.is_empty() {
+                return Err(Halt::Budget);
             }
         }
         Ok(())

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use model::batch::{BatchInfo, Record};
 use model::instructions::{Schedule, Wait};
-use model::limits::delay::CHECKPOINT_BYTES;
 use model::offset::Offset;
 use model::time::Instant;
 
@@ -199,7 +198,7 @@ impl Timers {
             "a checkpoint follows the copies that it counts"
         );
         let last = &self.checkpoints;
-        let is_far = last.bytes_since >= CHECKPOINT_BYTES.max(last.bytes * CHECKPOINT_FACTOR);
+        let is_far = last.bytes_since >= turn.checkpoint_bytes.max(last.bytes * CHECKPOINT_FACTOR);
         let frees_log = match self.schedules.is_empty() {
             true => last.pinned.is_some(),
             false => {

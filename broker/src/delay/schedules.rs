@@ -143,7 +143,7 @@ impl Schedules {
     pub(super) fn promise(&mut self, offset: Offset, room: Room) {
         debug_assert!(room.bytes > 0, "the bound on bytes bounds the promises");
         debug_assert!(
-            self.promises.back().is_none_or(|(at, _)| *at <= offset),
+            self.promises.back().is_none_or(|(at, _)| *at < offset),
             "promises end in the order of the log"
         );
         self.promised.count += room.count;
@@ -154,8 +154,19 @@ impl Schedules {
     /// Ends the promises to the batches that were scanned.
     pub(super) fn redeem(&mut self, scanned: Offset) {
         while let Some((_, room)) = self.promises.pop_front_if(|(at, _)| *at < scanned) {
-            self.promised.count -= room.count;
-            self.promised.bytes -= room.bytes;
+            self.release(room);
         }
+    }
+
+    /// Ends the promise to a batch at the log end, which the log has refused.
+    pub(super) fn revoke(&mut self, end: Offset) {
+        if let Some((_, room)) = self.promises.pop_back_if(|(at, _)| *at >= end) {
+            self.release(room);
+        }
+    }
+
+    const fn release(&mut self, room: Room) {
+        self.promised.count -= room.count;
+        self.promised.bytes -= room.bytes;
     }
 }

@@ -16,7 +16,7 @@ use model::batch::{
 };
 use model::ids::{BatchSequence, ConnectionId, ProducerEpoch, ProducerId, ShardId};
 use model::instructions::{Schedule, Wait};
-use model::limits::delay::{BLOCK_BYTES, BLOCKS_MAX, CHECKPOINT_BYTES};
+use model::limits::delay::{BLOCK_BYTES, BLOCKS_MAX, CHECKPOINT_BYTES, ROUND_BYTES_MAX};
 use model::offset::LeaderEpoch;
 use model::prng::Prng;
 
@@ -45,6 +45,8 @@ struct MemoryLog {
     prng: Prng,
     /// Whether reads wait and writes fail now and then.
     is_moody: bool,
+    /// Whether every write fails.
+    is_full: bool,
     /// No clock has shown a later time.
     latest_ms: i64,
     reads: usize,
@@ -121,7 +123,7 @@ impl Log for MemoryLog {
     }
 
     fn append(&mut self, batch: &[u8]) -> Result<Offset, AppendError> {
-        if self.is_moody && self.prng.next_u64().is_multiple_of(7) {
+        if self.is_full || self.is_moody && self.prng.next_u64().is_multiple_of(7) {
             return Err(AppendError::DiskFull);
         }
         self.push(batch.into());
@@ -158,6 +160,7 @@ impl History {
                 committed: Offset::ZERO,
                 prng: Prng::new(!seed),
                 is_moody: true,
+                is_full: false,
                 latest_ms: START_MS,
                 reads: 0,
             },
@@ -294,6 +297,7 @@ impl History {
             instant,
             wall_ms,
             budget,
+            checkpoint_bytes: CHECKPOINT_BYTES,
             meters: &self.meters,
         });
         while let Some((origin, reply)) = self.timers.poll_reply() {
@@ -500,4 +504,60 @@ fn a_delay_neither_ends_early_nor_hangs_after_the_clock_went_back() {
     assert_eq!(history.timers.census().records, 1);
     history.pass(1_001);
     assert_eq!(history.settle(), Next::Never);
+}
+
+/// A batch with a schedule for each key. Without a value it ends them.
+fn scheduled(keys: std::ops::Range<u64>, value: Option<&[u8]>) -> BytesMut {
+    let mut builder = BatchBuilder::new(START_MS);
+    for key in keys {
+        let record = NewRecord {
+            timestamp_ms: START_MS,
+            key: Some(&key.to_be_bytes()),
+            value,
+            headers: &[(b"rmq-schedule", Some(b"@every 1s"))],
+        };
+        builder.push(&record).unwrap();
+    }
+    builder.build()
+}
+
+#[test]
+fn a_record_is_held_while_the_log_refuses_its_copy() {
+    let mut history = History::new(4);
+    history.produce(delayed(1));
+    history.settle();
+    history.pass(1);
+    history.log.is_full = true;
+    assert!(matches!(history.settle(), Next::Stalled(_)));
+    assert_eq!(history.timers.hold(), Offset::ZERO);
+}
+
+#[test]
+fn a_checkpoint_does_not_revive_a_schedule_whose_end_was_deleted() {
+    let mut history = History::new(5);
+    history.produce(scheduled(0..1, Some(b"value")));
+    history.settle();
+    // The end is not committed yet, so the checkpoint behind it still has the schedule.
+    history.produce(scheduled(0..1, None));
+    let checkpoint = history.log.end();
+    history.timers.checkpoints.bytes_since = CHECKPOINT_BYTES;
+    history.run(8_000);
+    assert!(history.log.end() > checkpoint);
+    history.settle();
+    history.log.start = history.timers.hold().min(checkpoint);
+    history.elect();
+    history.settle();
+    assert_eq!(history.timers.census().schedules, 0);
+}
+
+#[test]
+fn lists_that_read_nothing_are_spread_over_several_rounds() {
+    let mut history = History::new(6);
+    history.produce(scheduled(0..5_000, Some(b"value")));
+    history.settle();
+    (0..10).for_each(|ticket| history.ask(DelayWish::List(1), ticket));
+    assert_eq!(history.run(ROUND_BYTES_MAX), Next::Again);
+    assert!(history.lists.len() < 3, "{}", history.lists.len());
+    history.settle();
+    assert_eq!(history.lists.len(), 10);
 }

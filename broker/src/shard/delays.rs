@@ -13,7 +13,7 @@ use api::{Origin, PartitionReply};
 use bytes::BytesMut;
 use model::batch::BatchInfo;
 use model::ids::TopicId;
-use model::limits::delay::{CORE_SCHEDULES_BYTES_MAX, ROUND_BYTES_MAX};
+use model::limits::delay::{CHECKPOINT_BYTES, CORE_SCHEDULES_BYTES_MAX, ROUND_BYTES_MAX};
 use model::offset::Offset;
 use model::time::{Instant, Now};
 use storage::{LogId, ReadBudget, ReadOutcome, Store};
@@ -41,6 +41,8 @@ pub(super) struct Delays {
     /// The sum of what the partitions have reported.
     census: Census,
     stalled: u64,
+    /// In place of [`CHECKPOINT_BYTES`].
+    checkpoint_bytes: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -116,6 +118,11 @@ impl Delays {
 }
 
 impl Shard {
+    /// Writes the checkpoints of delayed records after so many bytes of log, so that a short simulation has some.
+    pub const fn checkpoint_after(&mut self, bytes: usize) {
+        self.delays.checkpoint_bytes = Some(bytes);
+    }
+
     /// Applies a topic's settings to a partition that this shard leads. Idempotent.
     pub(super) fn sync_delays(&mut self, log: LogId, policies: &Policies) {
         let Some(policy) = policies.delays else {
@@ -251,6 +258,7 @@ impl Shard {
             "a stopping shard publishes nothing"
         );
         let mut turn = Turn {
+            checkpoint_bytes: self.delays.checkpoint_bytes.unwrap_or(CHECKPOINT_BYTES),
             log: &mut LeadersLog {
                 shard: self,
                 now,

@@ -10,14 +10,15 @@ use std::time::Duration;
 use api::delay::{DelayCommand, DelayError, DelayWish, Waitlist};
 use api::error::{AppendError, DeleteRecordsError};
 use api::metadata::{ConfigChange, ConfigOp, ConfigResource};
-use api::partition::{DeleteRecords, Fetch, Fetched, Isolation, OffsetQuery, Uncommitted};
+use api::partition::{Append, DeleteRecords, Fetch, Fetched, Isolation, OffsetQuery, Uncommitted};
 use api::{Command, ConfigCommand, ConfigReply, PartitionCommand, PartitionReply, Reply};
 use bytes::BytesMut;
 use model::batch::{BatchBuilder, BatchProducer, Batches, Compression, NewRecord, Records};
 use model::ids::{BatchSequence, ProducerEpoch, ProducerId};
+use model::limits::DECOMPRESSED_BYTES_MAX;
 use model::offset::Offset;
 
-use crate::ask::{P0, fetch, large_batch, named, offsets};
+use crate::ask::{P0, append, fetch, large_batch, named, offsets};
 use crate::disk::Hold;
 use crate::rig::Rig;
 
@@ -409,4 +410,43 @@ fn a_queue_gets_a_delayed_record_when_it_is_due_and_a_drain_keeps_it_until_then(
     assert_eq!(rig.take("worker", 9), []);
     rig.pass(SECOND * 2);
     assert_eq!(rig.take("worker", 9), [(1, 1, 1)]);
+}
+
+#[test]
+fn schedules_that_a_full_disk_refused_take_no_room() {
+    let mut rig = rig(&[ON]);
+    let large = "x".repeat(30_000);
+    let batch = records(&[(&large, "rmq-schedule=@every 1h")]);
+    rig.disk.free = 1 << 30;
+    rig.pass(11 * SECOND);
+    for _ in 0..100 {
+        assert_eq!(rig.append("t", batch.clone()), Err(AppendError::DiskFull));
+    }
+    rig.disk.free = 1 << 40;
+    rig.pass(11 * SECOND);
+    rig.append("t", batch).unwrap();
+    assert_eq!(rig.waiting().schedules, 1);
+}
+
+#[test]
+fn a_small_batch_whose_copies_would_take_much_memory_is_refused() {
+    let mut headers = vec![(&b""[..], None); 400_000];
+    headers.push((b"rmq-delay", Some(&b"1s"[..])));
+    let record = NewRecord {
+        headers: &headers,
+        ..NewRecord::value(0, b"")
+    };
+    let mut builder = BatchBuilder::new(0).compression(Compression::Zstd);
+    (0..3).for_each(|_| builder.push(&record).unwrap());
+    let append = Append {
+        inspect_bytes_max: DECOMPRESSED_BYTES_MAX,
+        ..append("t", builder.build())
+    };
+    let mut rig = rig(&[ON]);
+    let origin = rig.send(PartitionCommand::Append(append).into());
+    let refused = rig.appended(origin).unwrap();
+    assert!(
+        matches!(&refused, Err(AppendError::InvalidRecord(why)) if why.starts_with("record 2: the waiting records")),
+        "{refused:?}"
+    );
 }
