@@ -30,6 +30,8 @@ pub(crate) enum Step {
     Follow,
     Append(Bytes),
     Truncate(Offset, Election),
+    /// Drop every record from this log start on: one may need a tombstone that the leader has no longer.
+    Discard(Offset),
     StartOver(Offset, Bytes),
     Skip(LeaderEpoch, Offset),
     /// Keep the log as it is: the leader lacks the committed records from this offset on.
@@ -105,6 +107,7 @@ impl Follower {
         assert!(!self.is_idle(), "a message belongs to an open stream");
         assert!(!self.is_diverged(), "a diverged replica has no stream");
         match (self.phase, feed) {
+            (_, Feed::Marks(marks)) if has_missed_purge(marks, log) => Step::Discard(log.start()),
             (_, Feed::Marks(marks)) => {
                 self.phase = Phase::Streaming(marks);
                 Step::Follow
@@ -157,4 +160,13 @@ impl Follower {
             Step::Diverge(to)
         }
     }
+}
+
+/// A purge waits for every replica. So a log that ends below one is a new copy, which has heard of it, or has gone back in time.
+fn has_missed_purge(leader: Marks, log: &impl Lineage) -> bool {
+    leader.purged > Offset::ZERO
+        && leader.purged > log.purged()
+        && log.start() < log.end()
+        // A log that holds every committed record may be elected, and is never dropped.
+        && log.end() < leader.purged.min(leader.stored)
 }

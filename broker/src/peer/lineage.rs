@@ -13,6 +13,8 @@ pub(crate) trait Lineage {
     fn start(&self) -> Offset;
     /// Records below this offset are known to be committed.
     fn floor(&self) -> Offset;
+    /// The log needs no tombstone below this offset from another replica.
+    fn purged(&self) -> Offset;
     fn end(&self) -> Offset;
     /// The epoch of the last record.
     fn last_epoch(&self) -> Option<LeaderEpoch>;
@@ -39,6 +41,10 @@ impl Lineage for Stored<'_> {
             .max(self.start());
         debug_assert!(floor <= self.end(), "committed records are in the log");
         floor
+    }
+
+    fn purged(&self) -> Offset {
+        self.0.purged_upto(self.1)
     }
 
     fn end(&self) -> Offset {

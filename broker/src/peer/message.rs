@@ -59,6 +59,8 @@ pub struct Marks {
     pub start: Offset,
     /// From a follower, how far it has compacted. From a leader, how far all replicas have.
     pub cleaned: Offset,
+    /// From a leader, the offset below which its log may lack tombstones and markers.
+    pub purged: Offset,
 }
 
 /// A request for some batches of another replica.
@@ -328,8 +330,17 @@ fn put_log(out: &mut Writer, tp: TopicPartition) {
 }
 
 fn put_marks(out: &mut Writer, marks: Marks) {
-    out.u8(4);
-    for (kind, offset) in (0..).zip([marks.stored, marks.flushed, marks.start, marks.cleaned]) {
+    // Only a compacted log has the last one.
+    let count = 4 + u8::from(marks.purged > Offset::ZERO);
+    out.u8(count);
+    let all = [
+        marks.stored,
+        marks.flushed,
+        marks.start,
+        marks.cleaned,
+        marks.purged,
+    ];
+    for (kind, offset) in (0..count).zip(all) {
         out.u8(kind).u64(offset.get());
     }
 }
@@ -413,19 +424,20 @@ impl<'a> Frame<'a> {
     }
 
     fn marks(&mut self) -> Result<Marks, DecodeError> {
-        let mut known = [Offset::ZERO; 4];
+        let mut known = [Offset::ZERO; 5];
         for _ in 0..self.reader.u8()? {
             let (kind, offset) = (self.reader.u8()?, self.offset()?);
             if let Some(mark) = known.get_mut(usize::from(kind)) {
                 *mark = offset;
             }
         }
-        let [stored, flushed, start, cleaned] = known;
+        let [stored, flushed, start, cleaned, purged] = known;
         Ok(Marks {
             stored,
             flushed,
             start,
             cleaned,
+            purged,
         })
     }
 

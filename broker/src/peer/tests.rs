@@ -23,6 +23,7 @@ struct Epochs {
     records: SmallVec<[LeaderEpoch; 4]>,
     start: Offset,
     floor: Offset,
+    purged: Offset,
     /// The epoch in which it leads.
     led: Option<LeaderEpoch>,
 }
@@ -34,6 +35,10 @@ impl Lineage for Epochs {
 
     fn floor(&self) -> Offset {
         self.floor
+    }
+
+    fn purged(&self) -> Offset {
+        self.purged
     }
 
     fn end(&self) -> Offset {

@@ -210,6 +210,7 @@ impl Shard {
                 .append_replicated(now, log, &batches, epoch)
                 .map(drop),
             Step::Truncate(to, election) => self.store.truncate(log, to, election),
+            Step::Discard(start) => self.store.truncate(log, start, Election::Unclean),
             Step::StartOver(start, producers) => {
                 self.store.start_over(log, &Origin { start, producers })
             }
@@ -246,6 +247,9 @@ impl Shard {
         let committed = leader.stored.min(bounds.stored_upto);
         self.store.commit(log, committed);
         self.store.note_leader_high(log, leader.stored);
+        if leader.purged > Offset::ZERO {
+            self.store.note_purged(log, leader.purged);
+        }
         self.store.allow_purge(log, leader.cleaned);
         if committed == leader.stored {
             self.store.clear_health(log);
@@ -282,6 +286,7 @@ impl Shard {
                 flushed: bounds.flushed_upto,
                 start: bounds.log_start,
                 cleaned: standby.cleaned,
+                purged: Offset::ZERO,
             };
             if let Some((link, stream)) = standby.stream
                 && standby.follower.leader_marks().is_some()
@@ -314,6 +319,12 @@ fn describe(step: &Step) -> Option<(Severity, String)> {
             format!(
                 "an unclean election lost the records from offset {to} on; this replica moves its copy to quarantine/"
             ),
+        ),
+        Step::Discard(_) => (
+            Severity::Warning,
+            "this replica ends before tombstones that the others have dropped, so its directory is an older copy; \
+             it moves its records to quarantine/ and copies the whole log again"
+                .to_owned(),
         ),
         Step::StartOver(start, _) => (
             Severity::Info,

@@ -203,6 +203,7 @@ impl Shard {
             stored: replicated.leader.high(),
             start: bounds.log_start,
             cleaned: replicated.cleaned,
+            purged: self.store.purged_upto(log),
             ..Marks::default()
         };
         debug_assert!(

@@ -5,6 +5,7 @@
 //! Invariants: node 0 leads first.
 //! Source: docs/design/replication.md#what-clients-see.
 
+mod compaction;
 mod delays;
 mod duplicates;
 mod healing;
@@ -872,41 +873,4 @@ fn uncommitted_hole_is_dropped_if_an_eligible_replica_is_intact() {
     assert!(trio.record().holed.iter().all(|holed| *holed == id(0)));
     assert_eq!(trio.ends(), [1; 3]);
     assert_eq!(trio.read(1, 0), Ok(vec![(0, 0)]));
-}
-
-#[test]
-fn tombstone_stays_until_an_absent_replica_has_applied_it() {
-    let configs = [
-        ("cleanup.policy", "compact"),
-        ("segment.ms", "100"),
-        ("delete.retention.ms", "0"),
-        ("min.cleanable.dirty.ratio", "0"),
-    ];
-    let mut trio = Trio::with(&[ALL], &configs);
-    let put = |trio: &mut Trio, key: &'static [u8], value| {
-        let mut builder = BatchBuilder::new(WALL_MS);
-        builder
-            .push(&NewRecord {
-                value,
-                ..NewRecord::keyed(WALL_MS, key, b"")
-            })
-            .unwrap();
-        trio.produce(0, Acks::All, builder.build());
-        trio.pass(20_000);
-    };
-    let oldest = |trio: &mut Trio, node| (0..).find(|at| trio.has_record(node, *at));
-    put(&mut trio, b"gone", Some(&b"old"[..]));
-    trio.lose(2);
-    put(&mut trio, b"gone", None);
-    [b"a", b"b", b"c"]
-        .into_iter()
-        .for_each(|key| put(&mut trio, key, Some(key)));
-    assert_eq!(oldest(&mut trio, 0), Some(1));
-    trio.regain(2);
-    [b"d", b"e", b"f"]
-        .into_iter()
-        .for_each(|key| put(&mut trio, key, Some(key)));
-    assert_eq!(oldest(&mut trio, 0), Some(2));
-    trio.elect(2, ElectionKind::Preferred);
-    assert_eq!(oldest(&mut trio, 2), Some(2));
 }

@@ -42,6 +42,8 @@ pub struct CutPoint {
 pub struct ReplicaState {
     /// Offsets below it were committed and on this device.
     pub floor: Offset,
+    /// Some replica may have dropped the tombstones and markers below it. This log does not need them from another one.
+    pub purged: Offset,
     /// Whether other replicas exist.
     pub is_replicated: bool,
     /// Whether batches are acknowledged before they are written.
@@ -105,20 +107,27 @@ impl CutPoint {
 
 impl ReplicaState {
     pub(super) fn encode(self, out: &mut Writer) {
+        let has_purged = self.purged > Offset::ZERO;
         let flags = u8::from(self.is_replicated)
             | u8::from(self.is_memory) << 1
             | u8::from(self.is_unverified) << 2
-            | u8::from(self.is_lossy) << 3;
+            | u8::from(self.is_lossy) << 3
+            | u8::from(has_purged) << 4;
         out.u64(self.floor.get()).u8(flags);
+        if has_purged {
+            out.u64(self.purged.get());
+        }
     }
 
     pub(super) fn decode(fields: &mut Reader<'_>) -> Result<Self, FormatError> {
         let (floor, flags) = (offset(fields)?, fields.u8()?);
-        if flags >> 4 != 0 {
+        if flags >> 5 != 0 {
             return Err(newer(flags));
         }
+        let purged = (flags & 16 != 0).then(|| offset(fields)).transpose()?;
         Ok(Self {
             floor,
+            purged: purged.unwrap_or_default(),
             is_replicated: flags & 1 != 0,
             is_memory: flags & 2 != 0,
             is_unverified: flags & 4 != 0,

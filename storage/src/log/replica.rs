@@ -138,6 +138,7 @@ impl Log {
         });
         if let Some(replica) = &mut self.replica {
             replica.purge_upto = replica.purge_upto.min(kept_upto);
+            replica.recorded.purged = replica.recorded.purged.min(kept_upto);
             replica.cleaned_upto = replica.cleaned_upto.min(kept_upto);
         }
     }

@@ -38,9 +38,12 @@ impl Store {
         );
         let is_replicated = role != Role::Sole;
         if is_replicated != log.replica.is_some() {
+            // A sole log drops its tombstones without asking.
+            let purged = log.compacted_upto();
             log.replica = is_replicated.then(|| {
                 Replica::new(ReplicaState {
                     is_replicated,
+                    purged,
                     ..ReplicaState::default()
                 })
             });
@@ -141,13 +144,38 @@ impl Store {
     /// Lets compaction drop tombstones and markers below `upto`, the lowest [`Self::cleaned_upto`] of all replicas.
     pub fn allow_purge(&mut self, id: LogId, upto: Offset) {
         let upto = upto.min(self.cleaned_upto(id));
-        if let Some(replica) = self
-            .shared
-            .logs
-            .get_mut(&id)
-            .and_then(|log| log.replica.as_mut())
+        if let Some(log) = self.shared.logs.get_mut(&id)
+            && let Some(replica) = log.replica.as_mut().filter(|one| one.purge_upto < upto)
         {
-            replica.purge_upto = replica.purge_upto.max(upto);
+            replica.purge_upto = upto;
+            // The manifest gets this before any segment that lacks a tombstone.
+            let purged = upto.min(log.compacted_upto());
+            self.note_purged(id, purged);
+        }
+    }
+
+    /// Some replica of a log may have dropped the tombstones and markers below the returned offset.
+    #[must_use]
+    pub fn purged_upto(&self, id: LogId) -> Offset {
+        let log = self.shared.logs.get(&id);
+        let replica = log.and_then(|log| log.replica.as_ref());
+        replica.map_or(Offset::ZERO, |replica| replica.recorded.purged)
+    }
+
+    /// Raises [`Self::purged_upto`] durably.
+    #[cold]
+    pub fn note_purged(&mut self, id: LogId, upto: Offset) {
+        if let Some(log) = self.shared.logs.get_mut(&id)
+            && let Some(Replica { recorded, .. }) = log.replica.as_deref_mut()
+            && recorded.purged < upto
+            && !self.shared.is_stopping
+        {
+            recorded.purged = upto;
+            if log.log_end < upto {
+                // After a crash, a part of the copy without this record would pass for an old disk.
+                return self.announce(id);
+            }
+            self.shared.manifest.push_replica(log);
         }
     }
 

@@ -14,12 +14,13 @@ const STREAM: StreamId = StreamId(9);
 
 fn samples() -> Vec<Message> {
     let (epoch, body) = (LeaderEpoch::new(3), Bytes::from_static(b"body"));
-    let [stored, flushed, start, cleaned] = [4, 3, 1, 2].map(offset);
+    let [stored, flushed, start, cleaned, purged] = [4, 3, 1, 2, 5].map(offset);
     let marks = Marks {
         stored,
         flushed,
         start,
         cleaned,
+        purged,
     };
     let feeds = [
         Feed::Marks(marks),

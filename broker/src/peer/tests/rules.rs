@@ -222,3 +222,26 @@ fn follower_that_always_trails_the_others_joins_under_load() {
         Some(Request::Expand(C, MetaIndex::new(1)))
     );
 }
+
+#[test]
+fn only_a_log_that_never_heard_of_a_purge_beyond_its_end_is_discarded() {
+    // The follower's records and what it knows of purges, and the leader's watermark. The leader has purged three offsets.
+    for (records, known, high, step) in [
+        (2, 1, 5, Step::Discard(offset(0))),
+        (2, 3, 5, Step::Follow),
+        (3, 1, 5, Step::Follow),
+        (0, 0, 5, Step::Follow),
+        (2, 1, 2, Step::Follow),
+    ] {
+        let own = Epochs {
+            purged: offset(known),
+            ..log(&[1; 3][..records])
+        };
+        let (mut follower, _) = Scene::new(log(&[1; 5])).subscribe(C, 1, &own);
+        let marks = Marks {
+            purged: offset(3),
+            ..stored(offset(high))
+        };
+        assert_eq!(follower.handle(Feed::Marks(marks), &own), step);
+    }
+}
