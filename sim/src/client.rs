@@ -20,12 +20,11 @@ use kafka_wire::{
     OutboundFrameLimits, RequestResponsePair, encode_request, response_header_version_for,
 };
 use kafka_wire_core::{ApiVersion, DecodeLimits, Decoder, KafkaDecode, StrBytes};
-use model::batch::{
-    BatchBuilder, BatchInfo, BatchProducer, Batches, Marker, NewRecord, Outcome, Records,
-};
+use model::batch::{BatchBuilder, BatchInfo, BatchProducer, Batches, Marker, Outcome, Records};
 use model::ids::{BatchSequence, ConnectionId, ProducerEpoch, ProducerId};
 
 use crate::network::{Network, Target};
+use crate::reminder;
 
 /// Version of Produce that names topics by name.
 pub(crate) const PRODUCE: ApiVersion = ApiVersion::new(9);
@@ -375,8 +374,7 @@ impl Producer {
         };
         let mut builder = BatchBuilder::new(batch.timestamp).producer(producer);
         for value in &batch.values {
-            let pushed = builder.push(&NewRecord::value(batch.timestamp, value));
-            assert!(pushed.is_ok(), "a small record fits");
+            reminder::push(&mut builder, self.topic, batch.timestamp, value);
         }
         let mut request = produce_request(self.topic, batch.partition, builder);
         if let Some(pinned) = self.pinned {

@@ -14,6 +14,7 @@ pub mod disk;
 pub mod member;
 pub mod network;
 pub mod oracle;
+mod reminder;
 pub mod scenario;
 mod schedule;
 mod served;

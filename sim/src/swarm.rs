@@ -8,6 +8,7 @@
 mod autopsy;
 mod classic;
 mod decay;
+mod delays;
 mod fleet;
 mod library;
 mod liveness;

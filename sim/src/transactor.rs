@@ -17,11 +17,12 @@ use kafka_wire::txn_offset_commit_request::{
 };
 use kafka_wire::{EndTxnRequest, InitProducerIdRequest};
 use kafka_wire_core::{ApiVersion, StrBytes};
-use model::batch::{BatchBuilder, BatchProducer, NewRecord};
+use model::batch::{BatchBuilder, BatchProducer};
 use model::ids::{BatchSequence, ConnectionId, ProducerEpoch, ProducerId};
 
 use crate::client::{NOT_LEADER, Writes, frame, response};
 use crate::network::{Network, Target};
+use crate::reminder;
 
 /// Versions with which partitions join by writing, and every transaction has an epoch of its own.
 const FIND: ApiVersion = ApiVersion::new(3);
@@ -109,6 +110,10 @@ impl Transactor {
             retries: 0,
             finding: None,
         }
+    }
+
+    pub(crate) fn topic(&self) -> &'static str {
+        self.topic
     }
 
     /// Transactions whose commit was answered.
@@ -269,8 +274,7 @@ impl Transactor {
         };
         let mut builder = BatchBuilder::new(now).producer(producer).transactional();
         for value in &values {
-            let pushed = builder.push(&NewRecord::value(now, value));
-            assert!(pushed.is_ok(), "a small record fits");
+            reminder::push(&mut builder, self.topic, now, value);
         }
         let mut data = PartitionProduceData::default();
         data.index = partition;

@@ -12,7 +12,7 @@ use storage::format::segment::{FIRST_GROUP_POSITION, GroupHeader};
 use storage::recovery::RecoveredLog;
 
 use super::fleet::{Exit, Fleet};
-use super::truth::{Batch, PRICES, Partition, batches_of};
+use super::truth::{Batch, Partition, batches_of};
 use crate::client::Newest;
 
 pub(super) fn examine(fleet: &mut Fleet) -> Result<(), String> {
@@ -73,7 +73,7 @@ fn compare(
     {
         return Err("S27 a replica holds other bytes");
     }
-    if partition.topic == PRICES || partition.topic.starts_with("__") {
+    if partition.is_compacted() {
         let is_equal = history
             .newest
             .iter()

@@ -13,11 +13,12 @@ mod life;
 mod moves;
 mod upgrades;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::SessionFactory;
+use api::{Reply, SessionFactory, Ticket};
 use broker::BrokerConfig;
 use broker::metadata::Image;
 use broker::peer::{self, PeerCore, PeerInput};
@@ -29,6 +30,7 @@ use storage::recovery::Recovered;
 
 pub(super) use life::Exit;
 
+use super::delays::Question;
 use super::net::{
     Address, CLIENTS, CONTROL, CORES_MAX, End, Event, Mail, Net, Packet, Plane, Socket, broker_of,
     node_of,
@@ -50,6 +52,15 @@ pub(super) struct Fleet {
     pub(super) truth: Truth,
     pub(super) machines: Vec<Machine>,
     pub(super) has_clock_jumped: bool,
+    /// No broker's time has ever been further behind or ahead of the true time.
+    pub(super) skew_ms: RangeInclusive<i64>,
+    /// The topics that have workers.
+    pub(super) queued: Vec<&'static str>,
+    pub(super) questions: BTreeMap<Ticket, Question>,
+    /// The commands of guests so far.
+    tickets: u64,
+    /// The replies to guests in the running round.
+    answers: Vec<(Ticket, Reply)>,
     /// The highest feature level that a node has applied.
     level: u16,
     plan: Plan,
@@ -180,9 +191,15 @@ impl Fleet {
             wall_offset_ms: prng.below(2_000).cast_signed() - 1_000,
             ..Machine::default()
         });
+        let machines: Vec<_> = machines.collect();
+        let offsets = machines.iter().map(|machine| machine.wall_offset_ms);
         Self {
-            machines: machines.collect(),
-
+            skew_ms: offsets.clone().min().unwrap_or(0)..=offsets.max().unwrap_or(0),
+            queued: Vec::new(),
+            questions: BTreeMap::new(),
+            tickets: 0,
+            answers: Vec::new(),
+            machines,
             disk_us: pick(&mut prng, &[200, 1_000, 1_000, 8_000]),
             net: Net::new(prng),
             notes: Notes::default(),

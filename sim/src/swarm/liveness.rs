@@ -64,6 +64,7 @@ impl Run {
         self.await_partitions("L7 a transaction hangs", PROGRESS_MS, |partition| {
             partition.history.first_undecided().is_none()
         })?;
+        self.await_delays()?;
         self.verify()?;
         self.await_queues()?;
         self.await_strength()?;
@@ -229,7 +230,9 @@ impl Run {
             })
             .collect();
         for client in &self.clients {
-            if let Role::Transactor(transactor) = &client.role {
+            if let Role::Transactor(transactor) = &client.role
+                && transactor.topic() == TRADES
+            {
                 transactor
                     .judge(&trades)
                     .map_err(|what| format!("S20 a transaction is not atomic: {what}"))?;

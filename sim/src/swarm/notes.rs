@@ -162,6 +162,14 @@ CommitFenced,
         Redelivered,
         /// A queue gave a record up.
         DeadLetter,
+        /// A copy of a delayed record was committed.
+        Published,
+        /// A schedule fired once for several occurrences.
+        OccurrenceMissed,
+        /// A cancellation was confirmed.
+        Cancelled,
+        /// A checkpoint of delayed records was committed.
+        Checkpoint,
         /// A partition and its side partition had different leaders.
         LeadersApart,
         /// Producers went on with a minority cut off.

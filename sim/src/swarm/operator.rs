@@ -22,7 +22,7 @@ use kafka_wire_core::{ApiVersion, StrBytes};
 use model::ids::ConnectionId;
 use model::priority::{LEVELS, RULES, WEIGHTS};
 
-use super::truth::{DEAD, JOBS, PRICES, SCRATCH, TICKS, TRADES, TRIMMED, VOLATILE};
+use super::truth::{DEAD, JOBS, LATER, PRICES, SCRATCH, TICKS, TRADES, TRIMMED, VOLATILE};
 use super::worker;
 use crate::client::{CREATE, creation, frame, response};
 use crate::network::{Network, Target};
@@ -174,6 +174,12 @@ impl Chore {
                         ("rapidmq.queue.retention", "hold"),
                     ],
                     JOBS => &[("rapidmq.queue.retention", "drain")],
+                    LATER => &[
+                        ("rapidmq.headers.enable", "true"),
+                        ("retention.ms", "100"),
+                        ("segment.ms", "300"),
+                        ("rapidmq.queue.retention", "hold"),
+                    ],
                     DEAD => &[("errors.deadletterqueue.group.enable", "true")],
                     VOLATILE => &[("rapidmq.durability", "memory")],
                     _ => &[],

@@ -9,26 +9,31 @@ use model::prng::Prng;
 
 use super::notes::Rare;
 use super::operator::{Chore, PRIORITIES, partitions_of};
-use super::plan::{index, pick};
+use super::plan::{Fault, Plan, Step, Whom, index, pick};
 use super::run::Run;
-use super::truth::{DEAD, JOBS, Job, PRICES, Partition, SCRATCH, TICKS, TRIMMED};
+use super::truth::{DEAD, JOBS, Job, LATER, PRICES, Partition, SCRATCH, TICKS, TRIMMED, VOLATILE};
 use super::worker::Worker;
 use super::workload::Role;
-use crate::swarm::Fault;
 
 /// The longest pause of a dead letter, and a few retries.
 const DRAIN_MS: u64 = 40_000;
 
 /// The workers of a seed. Their topics are added to `topics`.
-pub(super) fn hire(seed: u64, topics: &mut Vec<&'static str>) -> Vec<Role> {
+pub(super) fn hire(seed: u64, plan: &Plan, topics: &mut Vec<&'static str>) -> Vec<Role> {
     let prng = &mut Prng::new(seed ^ u64::from_be_bytes(*b"queueing"));
     if !prng.chance(1, 3) {
         return Vec::new();
     }
     topics.extend(prng.chance(1, 3).then_some(JOBS));
+    // The side log is on disk, so it knows more than a `memory` topic that has lost its end.
+    let is_blackout =
+        |step: &Step| step.whom == Whom::All && matches!(step.fault, Fault::Kill | Fault::PowerCut);
+    if plan.0.iter().any(is_blackout) && !topics.contains(&VOLATILE) {
+        topics.push(VOLATILE);
+    }
     let mut roles = Vec::new();
     for topic in topics.iter().copied() {
-        if [TICKS, JOBS].contains(&topic) || prng.chance(2, 3) {
+        if [TICKS, JOBS, VOLATILE].contains(&topic) || prng.chance(2, 3) {
             let index = pick(prng, &[0, 0, 0, partitions_of(topic) - 1]);
             let crew = (0..pick(prng, &[2, 2, 3])).map(|_| Worker::new(topic, index));
             roles.extend(crew.map(Role::Worker));
@@ -113,8 +118,12 @@ impl Run {
     /// The records that a queue must finish.
     fn owed(&mut self, topic: &str, index: i32) -> Vec<Job> {
         // An operator and a full disk may take what `hold` would keep.
-        let takers = [Fault::DeleteRecords, Fault::FillDisk];
-        let is_trimmed = topic == TRIMMED && self.plan.has(&takers);
+        let takers: &[_] = match topic {
+            TRIMMED => &[Fault::DeleteRecords, Fault::FillDisk],
+            LATER => &[Fault::FillDisk],
+            _ => &[],
+        };
+        let is_trimmed = self.plan.has(takers);
         let Some(partition) = self.fleet.truth.find(topic, index) else {
             return Vec::new();
         };

@@ -15,9 +15,9 @@ use super::net::{broker_of, node_of};
 use super::notes::Rare;
 use super::operator::{Chore, Operator, partitions_of};
 use super::plan::{Fault, Plan, Step, Whom, below_one_of, index, pick};
-use super::queues;
 use super::truth::{DEAD, PRICES, SCRATCH, TICKS, TRADES, TRIMMED, VOLATILE};
 use super::workload::{Client, Pace, Role};
+use super::{delays, queues};
 use crate::committer::Committer;
 use crate::member::{Protocol, Team};
 use crate::table::Table;
@@ -134,7 +134,8 @@ impl Run {
                 .has(&[Fault::Recreate, Fault::AddPartition, Fault::ElectUnclean])
                 .then_some(SCRATCH),
         );
-        let workers = queues::hire(self.seed, &mut self.topics);
+        let clerks = delays::hire(self.seed, &mut self.topics);
+        let workers = queues::hire(self.seed, &self.plan, &mut self.topics);
         let mut operator = Operator::default();
         // A broker that knows a topic then knows where its queue starts.
         operator
@@ -167,12 +168,13 @@ impl Run {
             roles.extend(members(prng, &self.plan));
         }
         self.topics.extend(workers.first().map(|_| DEAD));
-        roles.extend(workers);
+        roles.extend(workers.into_iter().chain(clerks));
         self.clients = roles
             .into_iter()
             .enumerate()
             .map(|(number, role)| Client::new(number, role))
             .collect();
+        self.fleet.queued = self.workers().map(|worker| worker.topic).collect();
         self.rouse();
     }
 

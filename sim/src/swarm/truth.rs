@@ -5,6 +5,7 @@
 //! Invariants: it sees an image before any core does.
 //! Source: docs/design/testing.md#checked-properties (S9 to S11, S17, S23, S24).
 
+mod delays;
 mod history;
 mod jobs;
 mod ledger;
@@ -19,10 +20,13 @@ use broker::metadata::{BrokerEpoch, Image, PartitionChange, PartitionRequest, Pa
 use bytes::Bytes;
 use model::ids::{MetaIndex, PartitionId, TopicPartition};
 
+pub(super) use delays::Delays;
 pub(super) use history::{Batch, batches_of};
 pub(super) use jobs::{Exchange, Job, Term};
 pub(super) use ledger::{Assignment, Commit, Ledger, PARTITIONS};
 pub(super) use partition::{Excuse, Partition};
+
+pub(super) use crate::reminder::LATER;
 
 use super::net::{broker_of, node_of};
 use super::notes::{Notes, Rare};

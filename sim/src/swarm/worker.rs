@@ -243,6 +243,8 @@ impl Worker {
             partition.jobs.floor.get_or_insert(partition.start_decided);
             let judged = if *offset >= partition.committed() {
                 Err("S6 an uncommitted record is delivered")
+            } else if partition.history.is_parked(*offset) {
+                Err("S33 a hidden record is delivered")
             } else if partition.history.is_hidden(*offset) {
                 Err("S20 an aborted record is delivered")
             } else {

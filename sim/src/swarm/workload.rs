@@ -15,7 +15,7 @@ use super::net::{Event, Packet, RACKS, Socket};
 use super::notes::Rare;
 use super::operator::{Chore, Operator};
 use super::plan::pick;
-use super::truth::{JOBS, PRICES, SCRATCH, TRIMMED};
+use super::truth::{JOBS, LATER, PRICES, SCRATCH, TRIMMED};
 use super::worker::Worker;
 use crate::client::{Pinned, Producer, Reader, Wanted, Writes};
 use crate::committer::Committer;
@@ -49,6 +49,8 @@ pub(super) enum Role {
     Operator(Operator),
     /// Asks for the end of a partition again and again.
     Gauge(Operator),
+    /// Lists, cancels and deletes delayed records.
+    Clerk,
 }
 
 #[derive(Debug)]
@@ -181,7 +183,7 @@ impl Role {
             Self::Transactor(transactor) if pace == Pace::Verify => transactor.is_done(),
             Self::Transactor(transactor) => transactor.is_idle(),
             Self::Table(table) => table.is_idle(),
-            Self::Team(_) | Self::Worker(_) => true,
+            Self::Team(_) | Self::Worker(_) | Self::Clerk => true,
             Self::Classic(member) => member.reading().is_some(),
             Self::Operator(operator) | Self::Gauge(operator) => operator.chores.is_empty(),
         }
@@ -199,6 +201,12 @@ impl Role {
                     operator.chores.push_back(Chore::ListEnd);
                 }
                 return operator.work(port);
+            }
+            Self::Clerk => {
+                if writes == Writes::More {
+                    port.fleet.ask_about_delays();
+                }
+                return Ok(());
             }
             Self::Committer(committer) => {
                 // After a failure it reads its offsets first, because a new commit would cover a lost one.
@@ -331,7 +339,8 @@ impl Consumer {
         let Some(partition) = port.fleet.truth.find(self.topic, self.partition) else {
             return Ok(());
         };
-        let may_be_out_of_range = [TRIMMED, JOBS].contains(&self.topic) || partition.has_lost();
+        let may_be_out_of_range =
+            [TRIMMED, JOBS, LATER].contains(&self.topic) || partition.has_lost();
         if let Some(finding) = self
             .reader
             .finding()
@@ -360,6 +369,7 @@ impl Consumer {
             .iter()
             .try_for_each(|(offset, value)| match offset.cast_unsigned() {
                 offset if offset >= stable => Err("S6 an uncommitted record is delivered"),
+                offset if history.is_parked(offset) => Err("S33 a hidden record is delivered"),
                 offset if history.is_hidden(offset) => Err("S20 an aborted record is delivered"),
                 offset => history.witness(offset, value),
             });

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use api::{Caller, Command, Origin};
+use api::{Caller, Command, Origin, Ticket};
 use broker::metadata::{Image, MetadataCommand, ReplicaCommand};
 use broker::peer::{FlowLimits, PeerOutput, message};
 use broker::{CoreMessage, Input, Output, Router, Shard, ShardConfig, Wish};
@@ -64,6 +64,24 @@ impl Fleet {
         })
     }
 
+    /// Hands a command to a node as its gateway would. A node that does not serve never answers.
+    pub(in crate::swarm) fn submit_as_guest(&mut self, node: usize, command: Command) -> Ticket {
+        self.tickets += 1;
+        let (ticket, machine) = (Ticket(self.tickets), &self.machines[node]);
+        let process = machine.process.as_ref().filter(|one| one.is_serving);
+        if let Some(core) = process.and_then(|process| process.cores.first()) {
+            let image = Arc::clone(core.shard.image());
+            let owner = Router::new(ShardId::new(0), machine.cores, image).owner(&command);
+            let (to, caller) = (self.address(node).on(owner.get()), Caller::guest(owner, 1));
+            self.trace_message(to, "is asked", &command);
+            let origin = Origin { caller, ticket };
+            let mail = Box::new(Mail::Shard(Input::Command { origin, command }));
+            let soon = self.net.within_us(1_000);
+            self.net.events.push(soon, Event::Post(to, mail));
+        }
+        ticket
+    }
+
     pub(super) fn start_cores(
         &mut self,
         process: &mut Process,
@@ -88,6 +106,10 @@ impl Fleet {
                     read_bytes: 1 << 10,
                     gain_bytes_per_s: 256 << 10,
                 });
+            }
+            // The disk's id is drawn already, so this changes no other seed.
+            if !self.machines[at.node].disk_id[0].is_multiple_of(4) {
+                core.checkpoint_after(1 << 10);
             }
             process.cores.push(Core {
                 shard: core,
@@ -129,6 +151,9 @@ impl Fleet {
         while !process.threads[at.thread].inbox.is_empty() {
             let fed = self.feed_round(process, at, now);
             self.observe(process, at);
+            for (ticket, reply) in std::mem::take(&mut self.answers) {
+                self.judge_answer(at.node, ticket, &reply);
+            }
             fed?;
         }
         let core = &process.cores[at.thread];
@@ -200,6 +225,11 @@ impl Fleet {
         for (tp, view) in shard.replicas() {
             if let Some(partition) = self.truth.partitions.get_mut(&tp) {
                 partition.observe(at, shard, &view, &mut self.notes);
+                let now_ms = self.net.events.now().wall.as_millis();
+                if let Err(property) = partition.judge_delays(now_ms, &self.skew_ms) {
+                    self.notes
+                        .fail(property, format_args!("{at} of {partition}"));
+                }
             } else if shard.image().is_deleted(tp.topic) {
                 self.notes
                     .fail("S23 a core keeps a replica of a deleted topic", at);
@@ -280,6 +310,9 @@ impl Fleet {
                 reply,
             } => {
                 self.trace_message(at, "replies", &reply);
+                if caller.is_guest() {
+                    return self.answers.push((ticket, reply));
+                }
                 let mail = match caller.is_broker() {
                     true => Mail::Shard(Input::Answered { ticket, reply }),
                     false => Mail::Session(

@@ -175,6 +175,7 @@ impl Fleet {
             until = until.max(machine.busy_until.after(Duration::from_millis(1)));
             process.clock.leap += Duration::from_secs(3_600);
             machine.wall_offset_ms += HOUR_MS;
+            self.skew_ms = *self.skew_ms.start()..=self.skew_ms.end() + HOUR_MS;
             self.has_clock_jumped = true;
         }
         if fault == Fault::Freeze {
@@ -227,8 +228,9 @@ impl Fleet {
         } else {
             DECADE_MS
         };
-        self.machines[node].wall_offset_ms =
-            pick(&mut self.net.prng, &[-far, -90_000, 0, 90_000, far]);
+        let offset_ms = pick(&mut self.net.prng, &[-far, -90_000, 0, 90_000, far]);
+        self.machines[node].wall_offset_ms = offset_ms;
+        self.skew_ms = offset_ms.min(*self.skew_ms.start())..=offset_ms.max(*self.skew_ms.end());
         self.has_clock_jumped = true;
     }
 

@@ -12,6 +12,7 @@ use model::batch::{BatchInfo, Marker, Outcome, Records};
 use model::ids::{ProducerEpoch, ProducerId};
 use model::offset::LeaderEpoch;
 
+use super::delays::Delays;
 use super::require;
 use crate::client::Newest;
 
@@ -33,6 +34,8 @@ pub(in crate::swarm) struct History {
     pub(in crate::swarm) newest: Newest,
     /// The partition and the offset that each committed dead letter names.
     pub(in crate::swarm) dead_letters: Vec<(String, u64)>,
+    /// Only the topic that acts on headers has them.
+    pub(in crate::swarm) delays: Option<Delays>,
     /// The epoch and the next sequence of each producer.
     producers: BTreeMap<ProducerId, (ProducerEpoch, u32)>,
     /// The producer of each transactional offset that is undecided, or `None` if it was aborted.
@@ -123,6 +126,9 @@ impl History {
         let (info, end) = (batch.info, batch.info.end_offset().get());
         self.values.extend(batch.unpack(&mut self.newest));
         self.dead_letters.extend(batch.dead_letters());
+        if let Some(delays) = self.delays.as_mut().filter(|_| !info.is_control) {
+            delays.commit(&batch.bytes, &info)?;
+        }
         let Some(producer) = info.producer else {
             return Ok(end);
         };
@@ -133,6 +139,9 @@ impl History {
         require("S20 a fenced producer wrote", || producer.epoch >= known.0)?;
         *known = (*known).max((producer.epoch, 0));
         if let Ok(Some(marker)) = Marker::read(&batch.bytes, &info) {
+            if let Some(delays) = &mut self.delays {
+                delays.decide(producer.id, marker.outcome);
+            }
             let is_aborted = marker.outcome == Outcome::Aborted;
             self.hidden
                 .retain(|_, owner| owner.take_if(|id| *id == producer.id).is_none() || is_aborted);
@@ -158,6 +167,13 @@ impl History {
         offset: u64,
         value: &[u8],
     ) -> Result<(), &'static str> {
+        if self
+            .delays
+            .as_ref()
+            .is_some_and(|all| all.is_ending(offset))
+        {
+            return Ok(());
+        }
         let known = self
             .values
             .entry(offset)
@@ -165,9 +181,15 @@ impl History {
         require("S7 an offset has two values", || known == value)
     }
 
-    /// Whether the record belongs to an open or aborted transaction.
+    /// Whether the record belongs to an open or aborted transaction, was parked, or is a note.
     pub(in crate::swarm) fn is_hidden(&self, offset: u64) -> bool {
-        self.hidden.contains_key(&offset)
+        self.hidden.contains_key(&offset) || self.is_parked(offset)
+    }
+
+    pub(in crate::swarm) fn is_parked(&self, offset: u64) -> bool {
+        self.delays
+            .as_ref()
+            .is_some_and(|all| all.is_hidden(offset))
     }
 
     pub(in crate::swarm) fn first_undecided(&self) -> Option<u64> {

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use broker::Shard;
@@ -19,7 +20,7 @@ use storage::LogId;
 
 use super::history::History;
 use super::jobs::Jobs;
-use super::{JOBS, TRIMMED, VOLATILE, describe, has_moved, require};
+use super::{Delays, JOBS, LATER, PRICES, TRIMMED, VOLATILE, describe, has_moved, require};
 use crate::swarm::net::{Address, NODES_MAX, broker_of, node_of};
 use crate::swarm::notes::{Notes, Rare};
 
@@ -113,6 +114,8 @@ impl Partition {
             .topic(tp.topic)
             .map(|topic| topic.name.to_string())
             .unwrap_or_default();
+        let mut history = History::default();
+        history.delays = (topic == LATER).then(Delays::default);
         Self {
             tp,
             name: format!("{topic}/{}", tp.partition),
@@ -120,7 +123,7 @@ impl Partition {
             record: record.clone(),
             proposed: Vec::new(),
             replicas: Default::default(),
-            history: History::default(),
+            history,
             jobs: Jobs::default(),
             is_loss_accepted: false,
             was_moved: false,
@@ -138,7 +141,7 @@ impl Partition {
     }
 
     /// The leader and its epoch, once that node knows of them.
-    pub(super) fn term(&self) -> Option<(usize, LeaderEpoch)> {
+    pub(in crate::swarm) fn term(&self) -> Option<(usize, LeaderEpoch)> {
         let node = node_of(self.record.leader?);
         let seen = self.replicas[node].seen?;
         let is_leading = seen.role == Role::Leader && seen.epoch == self.record.leader_epoch;
@@ -147,6 +150,10 @@ impl Partition {
 
     pub(in crate::swarm) fn is_volatile(&self) -> bool {
         self.topic == VOLATILE
+    }
+
+    pub(in crate::swarm) fn is_compacted(&self) -> bool {
+        self.topic == PRICES || self.topic.starts_with("__")
     }
 
     /// Whether an unclean election has ended the promises to earlier clients.
@@ -296,6 +303,18 @@ impl Partition {
         }
     }
 
+    /// Judges the delayed records, after [`Self::observe`] has taken what a round has committed.
+    pub(in crate::swarm) fn judge_delays(
+        &self,
+        now_ms: i64,
+        skew_ms: &RangeInclusive<i64>,
+    ) -> Result<(), &'static str> {
+        self.history.delays.as_ref().map_or(Ok(()), |delays| {
+            delays.judge_start(self.start_decided)?;
+            delays.judge_times(now_ms, skew_ms)
+        })
+    }
+
     fn count(&self, node: usize, [before, seen]: [Seen; 2], notes: &mut Notes) {
         let leads = seen.role == Role::Leader;
         let is_elected = leads && before.role != Role::Leader;
@@ -394,7 +413,7 @@ impl Partition {
             self.do_members_hold()
         })?;
         require("S23 records were deleted without retention", || {
-            seen.start == 0 || self.topic == TRIMMED || self.topic == JOBS
+            seen.start == 0 || [TRIMMED, JOBS, LATER].contains(&self.topic.as_str())
         })?;
         if self.has_lost() {
             return Ok(());
@@ -409,8 +428,14 @@ impl Partition {
         )?;
         // A holed follower drops its log to copy it again.
         let is_holed = self.record.holed.contains(&broker_of(node));
+        // So does one with an old copy of a compacted log: its disk went back, or it moved away and returned.
+        let is_outdated = self.replicas[node].excuse.is_some()
+            || (self.was_moved && self.members().all(|member| member != node));
+        let is_discarded = is_outdated && self.is_compacted() && seen.end == seen.start;
         require("S12 a replica cut below its watermark", || {
-            is_holed || before.is_none_or(|before| seen.end >= before.watermark.min(before.end))
+            is_holed
+                || is_discarded
+                || before.is_none_or(|before| seen.end >= before.watermark.min(before.end))
         })
     }
 
