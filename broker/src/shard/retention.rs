@@ -92,6 +92,10 @@ impl Shard {
             Mode::Drain | Mode::Hold => Mode::Hold,
             Mode::Time => Mode::Time,
         };
+        // The offer comes every second, and the needs cost a look at every queue.
+        if mode != Mode::Drain && offered <= self.store.requested_start(log)? {
+            return Some(());
+        }
         let is_crossed = |(free, total)| HOLD_LIMIT.is_crossed(free, total);
         let is_full = self.store.space().is_some_and(is_crossed);
         let mut needs = self.queue_needs(tp);
