@@ -124,6 +124,8 @@ pub(crate) fn run(args: &Replay) -> Result<(), Failure> {
         budget_bytes: COMMAND_BYTES,
         time_ms: None,
     };
+    // The next command, typed ahead during a plain copy, must not pause or end it.
+    let is_steered = args.paused || args.into.is_none() || args.speed != "max";
     let filter = args.filter.as_deref().map(records::filter).transpose()?;
     let (mut sink, mut link) = (Sink::open(args)?, Link::open(&args.remote)?);
     let mut topics = BTreeMap::new();
@@ -135,7 +137,7 @@ pub(crate) fn run(args: &Replay) -> Result<(), Failure> {
         link,
         topics,
         filter,
-        keys: Keys::open()?,
+        keys: if is_steered { Keys::open()? } else { None },
         began: clock::now(),
         looked: Instant::ZERO,
     };
@@ -149,8 +151,13 @@ pub(crate) fn run(args: &Replay) -> Result<(), Failure> {
     if args.paused {
         player.obey(&Key::Space)?;
     }
-    player.play(&mut sink, args.number.unwrap_or(u64::MAX))?;
-    sink.finish()
+    let is_whole = player.play(&mut sink, args.number.unwrap_or(u64::MAX))?;
+    sink.finish()?;
+    if !is_whole && args.into.is_some() && !args.then_live {
+        return Err(Failure::new(Kind::Failed, "the key q ended the copy early")
+            .fix("empty the target, and replay again"));
+    }
+    Ok(())
 }
 
 /// The history of every partition. It ends before open transactions, so it is the same in every run.
@@ -187,7 +194,8 @@ fn offset(wire: i64) -> Offset {
 }
 
 impl Player<'_> {
-    fn play(&mut self, sink: &mut Sink, mut left: u64) -> Result<(), Failure> {
+    /// Returns `false` if a key has ended the replay.
+    fn play(&mut self, sink: &mut Sink, mut left: u64) -> Result<bool, Failure> {
         while left > 0 {
             let now = self.now();
             let step = self.machine.poll(now);
@@ -216,13 +224,13 @@ impl Player<'_> {
                 Step::Wait(_) | Step::Paused | Step::Idle => {}
             }
             match self.keys.as_ref().map(|keys| keys.wait(pause)) {
-                Some(Some(Key::Quit)) => break,
+                Some(Some(Key::Quit)) => return Ok(false),
                 Some(Some(key)) => sink.flush().and_then(|()| self.obey(&key))?,
                 Some(None) => {}
                 None => clock::pause(pause),
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     fn now(&self) -> Instant {

@@ -250,6 +250,11 @@ def test_keys_pause_step_seek_and_resume_and_the_terminal_is_left_as_it_was(shar
             end(replay)
             assert (replay.wait(60), replay.stdout.read()) == (code, b"")
         assert termios.tcgetattr(terminal) == before
+    create(shared, "cut-short")
+    with started(shared.address, "hourly", "--paused", "--into", "cut-short", stdin=terminal) as replay:
+        assert replay.remark().startswith("paused")
+        os.write(keyboard, b"q")
+        assert replay.wait(60) != 0 and b"ended the copy early" in replay.stderr.read()
     os.close(keyboard)
     os.close(terminal)
 
