@@ -22,7 +22,7 @@ use model::limits::http::ANSWER_TIME_MAX;
 use model::time::Instant;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
@@ -55,6 +55,7 @@ struct Link {
     next: Cell<u64>,
     /// Fetches that wait for records.
     parked: Cell<usize>,
+    counting: Semaphore,
     shards: u16,
 }
 
@@ -75,6 +76,7 @@ impl Cores {
             waiting: RefCell::default(),
             next: Cell::new(0),
             parked: Cell::new(0),
+            counting: Semaphore::new(model::limits::http::READERS_MAX),
         });
         spawn_local(Rc::clone(&link).listen(event));
         let principal = Arc::new(principal);
@@ -85,6 +87,11 @@ impl Cores {
     pub(crate) fn acting_as(&self, principal: Arc<Principal>) -> Rc<Self> {
         let link = Rc::clone(&self.link);
         Rc::new(Self { link, principal })
+    }
+
+    /// The turns of those who fetch records only to count them.
+    pub(crate) fn counting(&self) -> &Semaphore {
+        &self.link.counting
     }
 
     /// The number of cores.

@@ -67,6 +67,10 @@ pub(crate) struct Desk {
     pub(crate) untaken: Arc<AtomicUsize>,
     /// Permits for reading records.
     pub(crate) readers: Semaphore,
+    /// Readers with a rule `slow` that ask for their lag. A silent leader holds them up, and must not hold up other reads.
+    pub(crate) lag_checks: Semaphore,
+    /// Slow readers that scan their backlog, which takes long.
+    pub(crate) lag_scans: Semaphore,
     /// The cluster's label in the console.
     pub(crate) label: Label,
     pub(crate) history: RefCell<History>,
@@ -126,6 +130,8 @@ impl Desk {
             bodies: Cell::new(0),
             untaken: Arc::default(),
             readers: Semaphore::new(READERS_MAX),
+            lag_checks: Semaphore::new(READERS_MAX),
+            lag_scans: Semaphore::new(READERS_MAX),
             label: config.label,
             history: RefCell::default(),
             changes: Changes::default(),

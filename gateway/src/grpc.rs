@@ -52,7 +52,7 @@ use crate::answer::problem_json;
 use crate::connection::Wire;
 use crate::either::{Either, either};
 use crate::routes;
-use crate::socket::Talk;
+use crate::socket::{SILENCE_MAX, Talk};
 use metered::Metered;
 use proto::records_server::{Records, RecordsServer};
 use proto::{
@@ -160,6 +160,9 @@ pub(crate) async fn converse(stream: Box<dyn Wire>, peer: &Rc<Peer>) {
     });
     let served = http2::Builder::new(OnThisThread)
         .timer(TokioTimer::new())
+        // A worker on a dead host would otherwise keep its records, and take more.
+        .keep_alive_interval(SILENCE_MAX)
+        .keep_alive_timeout(SILENCE_MAX)
         .max_concurrent_streams(GRPC_STREAMS_MAX)
         .initial_stream_window_size(GRPC_CALL_WINDOW_BYTES)
         .initial_connection_window_size(GRPC_WINDOW_BYTES)

@@ -212,6 +212,8 @@ async fn count_back(
     while let Count::Read(offset) = counted.poll()
         && clock::now() < deadline
     {
+        // Every reader without a position counts, and thousands may connect at once.
+        let _turn = cores.counting().acquire().await;
         let command = PartitionCommand::Fetch(Fetch {
             topic: topic.clone(),
             partition,

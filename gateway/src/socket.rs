@@ -53,7 +53,7 @@ use subscription::Subscription;
 /// The WebSocket subprotocol, which a client may name.
 const PROTOCOL: &str = "rapidmq.v1+json";
 /// Idle time before a ping. After twice this time the client counts as gone.
-const SILENCE_MAX: Duration = Duration::from_secs(15);
+pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(15);
 /// How often watched values are polled.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
 

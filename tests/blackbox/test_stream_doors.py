@@ -245,7 +245,7 @@ def test_a_reader_without_credit_is_disconnected_and_can_go_on_from_its_cursor(p
         fallen_behind(port, talk, "ended", slow="disconnect")
         problem = talk.answer(1, "problem")
         assert problem["code"] == "RMQ-8551" and problem["detail"].endswith("99 records behind in ended/0; its cursor is 0:1")
-    for wrong in "slow=never", "behind=0", "behind=soon":
+    for wrong in "slow=never", "slow=newest", "behind=0", "behind=soon":
         assert port.problem("GET", f"/v1/topics/ended/records?{wrong}") == "RMQ-1001"
 
 

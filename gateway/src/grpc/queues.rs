@@ -50,7 +50,7 @@ pub(super) fn taken(answer: &Value) -> TakeResponse {
     for (shown, record) in items(answer, "records").zip(fetched(answer).records) {
         if has_cut(shown) || record.encoded_len() > RECORD_BYTES_MAX {
             let detail = format!(
-                "the record at {}@{} has more than 4 MiB: Kafka clients can take it",
+                "the record at {}@{} has more than 4 MiB: Kafka clients can take it; it has used one credit, so grant another",
                 shown["partition"], record.offset
             );
             let too_large = problem_json(&Problem::new(BODY_TOO_LARGE, detail), None);

@@ -1,7 +1,7 @@
 //! Queues on a socket: records against credit, and verdicts by receipts.
 //!
 //! Owns: the loop of one worker.
-//! Never: locks a record without credit for it, or without room to send it.
+//! Never: locks a record without credit for it, or while its client has stopped reading.
 //! Invariants: what a worker holds is free when its loop ends, after the verdicts that came before the end.
 //! Source: docs/design/gateway.md#queues, ADR-0060.
 
@@ -75,9 +75,10 @@ impl Talk {
         let mut has_served = None;
         loop {
             let credit = subscription.wait().await;
-            let Ok(room) = self.answers.reserve().await else {
+            // The room is not kept: a stalled partition would then keep the answers to verdicts from the client.
+            if self.answers.reserve().await.is_err() {
                 return Ok(());
-            };
+            }
             let (count, outage) = match take.look(credit.min(max)).await {
                 Ok(count) => (count, None),
                 // An end would release the records of the healthy partitions.
@@ -95,12 +96,14 @@ impl Talk {
                     "taken",
                     &format!("{{{}{problem}}}", take.fields()),
                 );
-                room.send(untaken::count(&self.desk, text)?);
+                let message = untaken::count(&self.desk, text)?;
+                if self.answers.send(message).await.is_err() {
+                    return Ok(());
+                }
                 take.holds.note_sent();
                 subscription.spend(count);
                 continue;
             }
-            drop(room);
             match outage {
                 Some(_) => sleep(LOOK_PAUSE).await,
                 None => take.wait(Duration::MAX).await,

@@ -97,8 +97,13 @@ impl Pace {
 }
 
 impl Reading {
-    /// The records that are there now, without those that a slow reader leaves out.
+    /// The page of a single read, without the records that a slow reader leaves out.
     pub(super) async fn next_paced(&mut self, desk: &Desk) -> Result<Page, Problem> {
+        if self.pace.as_ref().map(|pace| pace.rule) == Some(Rule::Newest) {
+            // No stretch outlives a request, so a busy key would never be sent.
+            let detail = "slow=newest needs a stream; subscribe, or read a view with rapidmq.view.newest=true";
+            return Err(Problem::new(BAD_PARAMETER, detail));
+        }
         match self.next_if_slow(desk).await? {
             Some(page) => Ok(page),
             None => self.next(desk).await,
@@ -200,7 +205,7 @@ impl Reading {
             return Ok(lags);
         };
         // Thousands of readers may wake for one record.
-        let _turn = desk.readers.acquire().await;
+        let _turn = desk.lag_checks.acquire().await;
         let stretches = &self.lens.replaced.0;
         let places = self
             .cursor
@@ -253,7 +258,7 @@ impl Reading {
 
     /// Reads the keys from the reader's position towards the end, within the partition's share of the bounds.
     async fn scan(&self, desk: &Desk, lag: &Lag) -> Result<Stretch, Problem> {
-        let _turn = desk.readers.acquire().await;
+        let _turn = desk.lag_scans.acquire().await;
         let shares = self.cursor.len().max(1);
         let limit = lag.at.checked_add(OFFSETS_MAX / shares as u64);
         let mut scan = Scan::new(lag.at..limit.unwrap_or(lag.end).min(lag.end));
