@@ -87,6 +87,31 @@ pub(super) fn partitions_of(topic: &str) -> i32 {
     }
 }
 
+fn configs_of(topic: &str) -> &'static [(&'static str, &'static str)] {
+    match topic {
+        PRICES => &[
+            ("cleanup.policy", "compact"),
+            ("delete.retention.ms", "0"),
+            ("segment.ms", "300"),
+        ],
+        TRIMMED => &[
+            ("retention.ms", "1500"),
+            ("segment.ms", "300"),
+            ("rapidmq.queue.retention", "hold"),
+        ],
+        JOBS => &[("rapidmq.queue.retention", "drain")],
+        LATER => &[
+            ("rapidmq.headers.enable", "true"),
+            ("retention.ms", "100"),
+            ("segment.ms", "300"),
+            ("rapidmq.queue.retention", "hold"),
+        ],
+        DEAD => &[("errors.deadletterqueue.group.enable", "true")],
+        VOLATILE => &[("rapidmq.durability", "memory")],
+        _ => &[],
+    }
+}
+
 fn reassignment(name: &'static str, index: i32, target: i32) -> Bytes {
     let digits = std::iter::successors(Some(target), |rest| Some(rest / 10));
     let brokers = digits.take_while(|rest| *rest > 0).map(|rest| rest % 10);
@@ -161,34 +186,10 @@ impl Operator {
 impl Chore {
     fn request(self, world: &dyn Network) -> (Target, Bytes) {
         match self {
-            Self::Create(topic, factor) => {
-                let configs: &[_] = match topic {
-                    PRICES => &[
-                        ("cleanup.policy", "compact"),
-                        ("delete.retention.ms", "0"),
-                        ("segment.ms", "300"),
-                    ],
-                    TRIMMED => &[
-                        ("retention.ms", "1500"),
-                        ("segment.ms", "300"),
-                        ("rapidmq.queue.retention", "hold"),
-                    ],
-                    JOBS => &[("rapidmq.queue.retention", "drain")],
-                    LATER => &[
-                        ("rapidmq.headers.enable", "true"),
-                        ("retention.ms", "100"),
-                        ("segment.ms", "300"),
-                        ("rapidmq.queue.retention", "hold"),
-                    ],
-                    DEAD => &[("errors.deadletterqueue.group.enable", "true")],
-                    VOLATILE => &[("rapidmq.durability", "memory")],
-                    _ => &[],
-                };
-                (
-                    Target::Any,
-                    creation(topic, (partitions_of(topic), factor), configs),
-                )
-            }
+            Self::Create(topic, factor) => (
+                Target::Any,
+                creation(topic, (partitions_of(topic), factor), configs_of(topic)),
+            ),
             Self::DeleteScratch => {
                 let mut request = DeleteTopicsRequest::default();
                 (request.topic_names, request.timeout_ms) =
