@@ -415,6 +415,8 @@ Share groups (KIP-932, KIP-1206, KIP-1222, KIP-1226) are RapidMQ's queues. They 
 - Where `compression.type` of a topic is not `producer`, batches of more than 8 MiB, uncompressed, stay as they came; zstd
   has levels up to 12, lz4 has one.
 - A record batch has 100 MiB at most, whatever larger number `max.message.bytes` says: no request carries more.
+- A record has 65,535 headers at most. A batch with more is refused (INVALID_RECORD) where the broker looks at its records.
+  Elsewhere it is stored and served to Kafka consumers, and everything else takes it for unreadable.
 - Records of one batch whose offsets do not rise are refused (INVALID_RECORD); Kafka looks at them in compressed batches
   only, and readers then get several records with one offset.
 - A group has 2,000 members. A member offers 64 protocols with 1 MiB of metadata, all members of a group 16 MiB; a data

@@ -114,6 +114,14 @@ impl Filter {
         judge::judge(&self.0, candidate)
     }
 
+    /// An estimate of what [`Self::judge`] costs, in bytes scanned. Each step may walk all headers, and search the key or the value.
+    #[must_use]
+    pub fn work(&self, record: &Record<'_>) -> usize {
+        let length = |text: Option<&[u8]>| text.map_or(0, <[u8]>::len);
+        let searched = (length(record.key) + length(record.value)).min(self.0.value_bytes_max);
+        self.0.steps * (4 + 4 * record.headers.len() + searched / 16)
+    }
+
     /// Whether [`Self::judge`] says [`Verdict::Match`].
     #[must_use]
     pub fn matches(&self, candidate: &Candidate<'_>) -> bool {

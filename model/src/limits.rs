@@ -28,6 +28,12 @@ pub const REPACKED_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Records in one batch; more than a 100 MiB batch of the smallest records would hold sensibly.
 pub const BATCH_RECORDS_MAX: u32 = 10_000_000;
 
+/// Headers of one record. An empty one has two bytes in a batch, and 32 or more for whoever copies the record.
+pub const RECORD_HEADERS_MAX: usize = u16::MAX as usize;
+
+/// Bytes of a record that a data core copies out of a compressed batch. Whatever HTTP can write fits.
+pub const COPIED_BYTES_MAX: usize = http::BODY_BYTES_MAX + (1 << 20);
+
 /// Requests of one connection that may be unanswered; further bytes are not read. docs/design/runtime.md#limits.
 pub const CONNECTION_REQUESTS_MAX: usize = 100;
 
@@ -177,6 +183,8 @@ pub mod http {
     pub const RECORDS_MAX: usize = 1_000;
     /// Concurrent readers. Further readers queue.
     pub const READERS_MAX: usize = 4;
+    /// Those of them that read snapshots of keys. They may wait for an index for seconds.
+    pub const SNAPSHOTS_MAX: usize = READERS_MAX / 2;
     /// Bytes of long responses that clients have not read yet.
     pub const ANSWERS_BYTES_MAX: usize = 64 * 1024 * 1024;
     /// Displayed bytes of a key, value or header. Longer ones need a Kafka client.
@@ -298,6 +306,8 @@ pub mod priority {
     pub const SPARSE_RUNS_MAX: usize = 32;
     /// Bytes of a search for urgent records after which hand-outs no longer wait for its end.
     pub const SEARCH_BYTES_MAX: usize = 64 << 20;
+    /// Work on the records of one batch in one step, in bytes scanned. The next step decompresses the batch again, and goes on.
+    pub const BATCH_WORK_BYTES: usize = 4 << 20;
 }
 
 /// Mirrors of other clusters (ADR-0031).
@@ -449,6 +459,8 @@ pub mod keys {
     pub const ROUND_BYTES_MAX: usize = 256 << 10;
     /// What it costs to index a record, as bytes of that budget.
     pub const RECORD_COST_BYTES: usize = 256;
+    /// Bytes after which one part of a snapshot takes no further record.
+    pub const PART_BYTES_MAX: usize = 8 << 20;
     /// Reads and conditional appends that wait for the indexes of one core.
     pub const REQUESTS_MAX: usize = 4_096;
     /// How long such a request may wait. An errand lasts longer, so a relayed append learns that it was not written.
@@ -459,8 +471,10 @@ pub mod keys {
 pub mod view {
     /// Views of one cluster. Each holds a compiled filter in every broker's metadata.
     pub const VIEWS_MAX: usize = 10_000;
-    /// Work that one core does for all views in one round, in bytes scanned: about 250 µs. A larger batch is judged whole.
+    /// Work that one core does for all views in one round, in bytes scanned: about 250 µs. A batch may take more.
     pub const ROUND_WORK_BYTES: usize = 256 << 10;
+    /// Work on the records of one batch in one turn. The next turn decompresses the batch again, and goes on.
+    pub const BATCH_WORK_BYTES: usize = 8 << 20;
     /// Work after which a fetch is answered with the records that it has, in bytes scanned.
     pub const ANSWER_WORK_BYTES: usize = 4 << 20;
     /// Bytes of records that are joined in one batch of an answer. A core compresses them in one go.
@@ -469,6 +483,6 @@ pub mod view {
     pub const HOLDERS_MAX: usize = 16;
     /// Fetches of one connection from the views of one partition. One request may name many views of it.
     pub const FETCHES_PER_CONNECTION_MAX: usize = 1_024;
-    /// Ranges without a shown record that one core remembers, 64 bytes each.
+    /// Partitions of views for which one core remembers two ranges without a shown record, 96 bytes each.
     pub const BLANKS_MAX: usize = 65_536;
 }

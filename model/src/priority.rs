@@ -11,7 +11,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use crate::batch::Headers;
+use crate::batch::{Headers, Record};
 use crate::filter::{Candidate, Filter};
 use crate::limits::priority::{LEVELS_MAX, RULES_BYTES_MAX, RULES_MAX, WEIGHT_MAX};
 
@@ -121,6 +121,17 @@ impl Scheme {
             Some((number, (level, filter))) => (highest.min(*level), Cause::Rule(number, filter)),
             None => (0, Cause::Default),
         }
+    }
+
+    /// An estimate of what the rules cost for a record, in bytes scanned. Each may skim the value.
+    #[must_use]
+    pub fn work(&self, record: &Record<'_>) -> usize {
+        let skimmed = record.raw.len().min(crate::limits::filter::VALUE_BYTES_MAX);
+        let each = self
+            .rules
+            .iter()
+            .map(|(_, rule)| rule.work(record) + skimmed);
+        each.sum()
     }
 }
 

@@ -8,10 +8,10 @@
 use api::error::AppendError;
 use model::batch::{BatchInfo, Record, Records, Stage, stamp_max_timestamp, stamp_stage};
 use model::instructions::{DELIVER_AT, EXPIRE_AT, Instructions, SCHEDULE, Wait, is_waiting_header};
-use model::limits::BATCH_BYTES_MAX;
 use model::limits::delay::{
     SCHEDULE_BYTES_MAX, SCHEDULES_BYTES_MAX, SCHEDULES_MAX, WAITING_BYTES_MAX,
 };
+use model::limits::{BATCH_BYTES_MAX, RECORD_HEADERS_MAX};
 use model::offset::Offset;
 use model::time::Instant;
 
@@ -24,6 +24,9 @@ const TIME_MS_MIN: i64 = 100_000_000_000;
 
 /// Bytes that the header of a batch and the broker's headers may add to a record.
 const COPY_BYTES: usize = 1_024;
+
+/// Headers of a record that waits. Its copy gets some more.
+const HEADERS_MAX: usize = RECORD_HEADERS_MAX - 35;
 
 /// The circumstances of an arrival.
 #[derive(Clone, Copy, Debug)]
@@ -57,6 +60,23 @@ pub fn refuse_waiting(topic: &str, batch: &[u8], info: &BatchInfo) -> Result<(),
     })
 }
 
+/// Checks a batch that has a condition on a key. A waiting record would be published later, when the condition may be false.
+///
+/// # Errors
+/// A record asks to wait.
+pub fn refuse_waiting_with_condition(batch: &[u8], info: &BatchInfo) -> Result<(), AppendError> {
+    each_record(batch, info, |record| {
+        let mut names = record.headers.map(|(name, _)| name);
+        let Some(name) = names.find(|name| is_waiting_header(name)) else {
+            return Ok(());
+        };
+        Err(format!(
+            "a write with a condition on a key cannot have {}; fix: leave out the header or the condition",
+            name.escape_ascii()
+        ))
+    })
+}
+
 impl Timers {
     /// Checks the instructions of a produced batch, and parks it if a record waits.
     ///
@@ -79,6 +99,11 @@ impl Timers {
             let Some(wait) = checked(record)?.wait(now_ms) else {
                 return Ok(());
             };
+            if record.headers.len() > HEADERS_MAX {
+                return Err(format!(
+                    "a record that waits may have {HEADERS_MAX} headers; fix: put the data into its value"
+                ));
+            }
             waiting_bytes += Message::bytes_of(record);
             self.check_memory(waiting_bytes)?;
             match wait {

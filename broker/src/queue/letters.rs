@@ -265,7 +265,8 @@ impl Bag<'_> {
         let kept = record
             .into_iter()
             .flat_map(|record| record.headers)
-            .filter(|(name, _)| is_kept(name));
+            .filter(|(name, _)| is_kept(name))
+            .take(model::limits::RECORD_HEADERS_MAX - own.len());
         let headers: Vec<_> = kept
             .chain(
                 own.iter()

@@ -139,7 +139,7 @@ impl BatchBuilder {
     ///
     /// # Errors
     /// [`BatchError::Inconsistent`] if the batch would exceed [`limits::BATCH_BYTES_MAX`] or
-    /// [`limits::BATCH_RECORDS_MAX`]; the builder is unchanged.
+    /// [`limits::BATCH_RECORDS_MAX`], or the record [`limits::RECORD_HEADERS_MAX`]; the builder is unchanged.
     pub fn push(&mut self, record: &NewRecord<'_>) -> Result<(), BatchError> {
         self.push_at(self.next_delta, record)
     }
@@ -156,6 +156,11 @@ impl BatchBuilder {
         }
         if self.records >= limits::BATCH_RECORDS_MAX {
             return Err(BatchError::Inconsistent("batch is full: too many records"));
+        }
+        if record.headers.len() > limits::RECORD_HEADERS_MAX {
+            return Err(BatchError::Inconsistent(
+                "a record has more than 65,535 headers",
+            ));
         }
         let timestamp_delta = record.timestamp_ms.saturating_sub(self.base_timestamp);
         let body = body_len(timestamp_delta, offset_delta, record);

@@ -215,11 +215,11 @@ fn parse_body<'a>(mut body: &'a [u8], raw: &'a [u8]) -> Result<Record<'a>, &'sta
     let key = take_sized(&mut body).ok_or("key is malformed")?;
     let value = take_sized(&mut body).ok_or("value is malformed")?;
     let headers = take_i32(&mut body)
-        .and_then(|count| u32::try_from(count).ok())
-        .ok_or("header count is malformed or negative")?;
+        .and_then(|count| u16::try_from(count).ok())
+        .ok_or("header count is malformed, negative or above 65,535")?;
     let headers = Headers {
         rest: body,
-        left: headers,
+        left: headers.into(),
     };
     for _ in 0..headers.left {
         take_header(&mut body).ok_or("header is malformed")?;

@@ -64,6 +64,7 @@ pub(super) fn compile(text: &str, value_bytes_max: usize) -> Parsed<Program> {
         fields: parser.fields,
         reads_priority: parser.reads_priority,
         value_bytes_max,
+        steps: parser.steps,
     })
 }
 

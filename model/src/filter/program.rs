@@ -17,6 +17,7 @@ pub(super) struct Program {
     pub(super) fields: Fields,
     pub(super) reads_priority: bool,
     pub(super) value_bytes_max: usize,
+    pub(super) steps: usize,
 }
 
 pub(super) enum Condition {

@@ -76,6 +76,7 @@ pub(super) fn compile(text: &str) -> Result<Program, FilterError> {
         fields,
         reads_priority: false,
         value_bytes_max: usize::MAX,
+        steps: words.len(),
     })
 }
 

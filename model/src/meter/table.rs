@@ -173,7 +173,7 @@ crate::meters! {
         view_scanned: Counter = "rapidmq_view_scanned_records_total" Count ["core"],
         /// The part of those records that the views showed.
         view_matched: Counter = "rapidmq_view_matched_records_total" Count ["core"],
-        /// Records that views left out because they are too large or too deep for the filter, or cannot be read.
+        /// Records that views left out because they are too large or too deep for the filter, or stopped at because they cannot be read.
         view_unjudged: Counter = "rapidmq_view_unjudged_records_total" Count ["core"],
         /// Offsets that readers of views jumped over, because they were too far behind or the records had expired.
         view_skipped: Counter = "rapidmq_view_skipped_records_total" Count ["core"],

@@ -316,3 +316,20 @@ fn a_group_whose_dead_letters_wait_is_not_deleted_before_they_are_written() {
     let described = rig.queue(QueueCommand::Describe(key()));
     assert_eq!(described, QueueReply::Described(Ok(None)));
 }
+
+#[test]
+fn a_dead_letter_gives_up_the_last_of_too_many_headers_and_keeps_its_value() {
+    let mut rig = rig(&[], &GROUP);
+    rig.create("dlq.t", &[CONSENT]);
+    let now = rig.now.wall.as_millis();
+    let mut builder = BatchBuilder::new(now);
+    let record = NewRecord {
+        headers: &vec![(&b""[..], None); model::limits::RECORD_HEADERS_MAX],
+        ..NewRecord::value(now, b"poison")
+    };
+    builder.push(&record).unwrap();
+    rig.append("t", builder.build()).unwrap();
+    rig.take("a", 1);
+    rig.decide("a", (0, 0), REJECT);
+    assert_eq!(letters(&mut rig)[0]["value"], "poison");
+}

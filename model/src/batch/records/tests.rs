@@ -207,7 +207,7 @@ fn malformed_records_are_named() {
         (&[10, 0, 0, 0, 1, 2], "value is malformed"),
         (
             &[12, 0, 0, 0, 1, 1, 1],
-            "header count is malformed or negative",
+            "header count is malformed, negative or above 65,535",
         ),
         (&[12, 0, 0, 0, 1, 1, 2], "header is malformed"),
         (&[16, 0, 0, 0, 1, 1, 2, 1, 0], "header is malformed"),
@@ -222,10 +222,23 @@ fn malformed_records_are_named() {
 }
 
 #[test]
-fn a_huge_header_count_costs_no_more_than_its_bytes() {
-    // Two thousand million headers announced in five bytes.
-    let payload = [20, 0, 0, 0, 1, 1, 0xfe, 0xff, 0xff, 0xff, 0x0f];
-    assert_eq!(reason(&payload, 1, 0), (0, "header is malformed"));
+fn more_than_65_535_headers_are_neither_read_nor_written() {
+    // 65,536 headers announced in three bytes.
+    let payload = [16, 0, 0, 0, 1, 1, 0x80, 0x80, 0x08];
+    let (_, why) = reason(&payload, 1, 0);
+    assert!(why.ends_with("above 65,535"), "{why}");
+    let headers = vec![(&b""[..], None); limits::RECORD_HEADERS_MAX + 1];
+    let mut builder = BatchBuilder::new(0);
+    let pushed = [0, 1].map(|left_out| {
+        let record = NewRecord {
+            headers: &headers[left_out..],
+            ..NewRecord::default()
+        };
+        builder.push(&record).is_ok()
+    });
+    assert_eq!(pushed, [false, true]);
+    let batch = builder.build();
+    assert_eq!(walk(&batch, &BatchInfo::parse(&batch).unwrap()), Ok(1));
 }
 
 #[test]
