@@ -17,7 +17,9 @@ use std::hash::{DefaultHasher, Hasher};
 
 use bytes::Bytes;
 use model::batch::parked::carrier;
-use model::limits::keys::{BLOCK_BYTES, BLOCK_KEYS, RECORD_COST_BYTES, WINDOW_OFFSETS};
+use model::limits::keys::{
+    BLOCK_BYTES, BLOCK_KEYS, PART_BYTES_MAX, RECORD_COST_BYTES, WINDOW_OFFSETS,
+};
 use model::offset::{LeaderEpoch, Offset};
 
 use filters::{Draft, Filters};
@@ -275,22 +277,23 @@ impl KeyIndex {
     /// Records from `from` on that are the newest of their keys, and a carrier to the offset at which to go on.
     ///
     /// # Errors
-    /// Nothing could be read.
+    /// Nothing could be read, or the first record is too large.
     pub fn snapshot(&self, turn: &mut Turn<'_>, from: Offset) -> Result<Vec<Bytes>, Halt> {
         debug_assert!(self.indexed_upto().is_some(), "the index is loaded");
-        let (mut next, mut batches, mut too_large) = (from, Vec::new(), None);
+        let (mut next, mut batches, mut bytes, mut left_out) = (from, Vec::new(), 0, None);
         let walked = turn.walk((&mut next, self.settled), RECORD_COST_BYTES, |met| {
             let is_newest = |key| !self.is_superseded(key, met.offset, self.settled);
-            if met.record.key.is_some_and(is_newest) {
-                match met.copy() {
-                    Some(batch) => batches.push(batch),
-                    None => too_large = Some(met.offset),
-                }
+            if left_out.is_none() && met.record.key.is_some_and(is_newest) {
+                let copy = (bytes < PART_BYTES_MAX).then(|| met.copy()).flatten();
+                bytes += copy.as_ref().map_or(0, Bytes::len);
+                left_out = copy.is_none().then_some(met.offset);
+                batches.extend(copy);
             }
         });
-        if let Some(offset) = too_large {
+        if let Some(offset) = left_out.filter(|_| batches.is_empty()) {
             return Err(Halt::TooLarge(offset));
         }
+        let next = left_out.unwrap_or(next);
         if next == from {
             return walked.map(|()| batches);
         }

@@ -18,7 +18,8 @@ use api::problem::{BUSY, STARTING};
 use api::{Operator, Problem};
 use model::ids::{BrokerId, ShardId, TopicPartition};
 use model::limits::http::{
-    BODIES_BYTES_MAX, CONNECTIONS_MAX, GRPC_WRITES_MAX, READERS_MAX, SEARCHES_MAX, SOCKETS_MAX,
+    BODIES_BYTES_MAX, CONNECTIONS_MAX, GRPC_WRITES_MAX, READERS_MAX, SEARCHES_MAX, SNAPSHOTS_MAX,
+    SOCKETS_MAX,
 };
 use model::meter::table::{CoreMeters, ProcessMeters};
 use tokio::sync::Semaphore;
@@ -71,6 +72,8 @@ pub(crate) struct Desk {
     pub(crate) lag_checks: Semaphore,
     /// Slow readers that scan their backlog, which takes long.
     pub(crate) lag_scans: Semaphore,
+    /// Permits that a snapshot of keys takes before one of those.
+    pub(crate) snapshots: Semaphore,
     /// The cluster's label in the console.
     pub(crate) label: Label,
     pub(crate) history: RefCell<History>,
@@ -132,6 +135,7 @@ impl Desk {
             readers: Semaphore::new(READERS_MAX),
             lag_checks: Semaphore::new(READERS_MAX),
             lag_scans: Semaphore::new(READERS_MAX),
+            snapshots: Semaphore::new(SNAPSHOTS_MAX),
             label: config.label,
             history: RefCell::default(),
             changes: Changes::default(),

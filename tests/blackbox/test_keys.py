@@ -103,6 +103,9 @@ def test_a_wrong_request_names_its_fix_and_writes_nothing(shared):
              ("a?if_key=a", {}), ("a!?encoding=base64", {}), ("a?if_key=d", ABSENT)]
     assert {table.problem("PUT", f"{table.path}/{key}", "1", headers) for key, headers in wrong} == {"RMQ-1001"}
     assert table.problem("POST", "/v1/topics/strict/records?key=a", "1", ABSENT) == "RMQ-1001"
+    assert table.problem("POST", "/v1/topics/strict/records?key=a&if_key=a&acks=leader", "1", ABSENT) == "RMQ-1001"
+    elsewhere = {"records": [{"partition": 1, "value": 1}]}  # The key `a` lives in partition 0.
+    assert table.problem("POST", "/v1/topics/strict/records?partition=0&if_key=a", elsewhere, JSON | ABSENT) == "RMQ-1001"
     assert read_all(table, "strict") == read_all(off, "off") == []
 
 

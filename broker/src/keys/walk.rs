@@ -8,6 +8,7 @@
 use bytes::Bytes;
 use model::batch::parked::is_hidden;
 use model::batch::{BatchBuilder, BatchInfo, NewRecord, Record, Records, stamp_offset_epoch};
+use model::limits::COPIED_BYTES_MAX;
 use model::limits::keys::RECORD_COST_BYTES;
 use model::offset::Offset;
 
@@ -49,7 +50,7 @@ pub enum Halt {
     Unreadable(Offset),
     /// The offsets from the first up to the second are lost for good.
     Lost(Offset, Offset),
-    /// The record at this offset fits no uncompressed batch.
+    /// The record at this offset is too large to be copied.
     TooLarge(Offset),
 }
 
@@ -72,8 +73,11 @@ pub(super) struct Met<'a> {
 }
 
 impl Met<'_> {
-    /// The record as a batch of its own.
+    /// The record as a batch of its own, unless it is too large. A few stored bytes can stand for very many.
     pub(super) fn copy(&self) -> Option<Bytes> {
+        if self.record.raw.len() > COPIED_BYTES_MAX {
+            return None;
+        }
         let timestamp_ms = self.record.timestamp(self.batch);
         let mut builder = BatchBuilder::new(timestamp_ms);
         let record = NewRecord {

@@ -13,6 +13,7 @@ use model::time::Now;
 use storage::LogId;
 
 use super::Shard;
+use crate::delay::arrival::refuse_waiting_with_condition;
 
 impl Shard {
     #[cold]
@@ -37,7 +38,10 @@ impl Shard {
                 self.refuse_append(origin, AppendError::Conflict { end });
             }
             Expects::Key { key, version } => {
-                self.append_if_key(now, (log, origin), (key, version), append);
+                match refuse_waiting_with_condition(&append.batch, &append.info) {
+                    Ok(()) => self.append_if_key(now, (log, origin), (key, version), append),
+                    Err(error) => self.refuse_append(origin, error),
+                }
             }
         }
     }

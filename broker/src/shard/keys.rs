@@ -507,7 +507,9 @@ impl Job {
                 Some(Outcome::Failed(ReadError::Damaged { offset }))
             }
             Err(Halt::TooLarge(offset)) => {
-                let why = format!("only a Kafka client can read the large record {offset}");
+                let why = format!(
+                    "only a Kafka client can read the large record {offset}; fix: write its key again, or delete it"
+                );
                 Some(Outcome::Failed(PartitionError::Storage(why).into()))
             }
         }
@@ -524,6 +526,10 @@ impl Log for StoredLog<'_> {
             .store
             .read(self.now, self.log, from, Offset::MAX, budget)
         {
+            // The read has met only emptied batches, and has ended at the hidden range. The log has more behind that.
+            ReadOutcome::Ready { bytes: 0, .. } if self.store.hides_above(self.log, from) => {
+                Read::Unreadable
+            }
             ReadOutcome::Ready { records, .. } => Read::Batches(records.into_vec()),
             ReadOutcome::Pending => Read::Pending,
             // Another replica may repair the range.

@@ -12,7 +12,7 @@ use api::keys::{Expects, IndexError, KeyCommand, KeyWish, Newest, Version};
 use api::partition::{AppendIf, DeleteRecords, Fetched};
 use api::{Command, Origin, PartitionCommand};
 use bytes::{Bytes, BytesMut};
-use model::batch::{BatchBuilder, NewRecord};
+use model::batch::{BatchBuilder, Compression, NewRecord};
 use model::offset::Offset;
 
 use crate::ask::{P0, append, large_batch, named};
@@ -191,4 +191,70 @@ fn a_waiting_record_counts_from_its_publication_and_a_deleted_one_no_longer() {
     rig.ask(PartitionCommand::DeleteRecords(deletion).into());
     assert_eq!(rig.value("b").unwrap(), "");
     assert_eq!(rig.swap("b", Version::None), Ok(4));
+}
+
+#[test]
+fn a_write_with_a_condition_cannot_wait() {
+    let mut rig = rig(&[ON, delays::ON]);
+    let append = append("t", records(&[("a", ""), ("lock", "rmq-delay=1s")]));
+    let (key, version) = ("lock".into(), Version::None);
+    let expects = Expects::Key { key, version };
+    let origin =
+        rig.send(PartitionCommand::AppendIf(Box::new(AppendIf { append, expects })).into());
+    let error = rig.offset_of(origin).unwrap().unwrap_err().to_string();
+    assert!(error.contains("cannot have rmq-delay"), "{error}");
+    assert_eq!(rig.swap("lock", Version::None), Ok(0));
+}
+
+/// One small batch of records with these keys, and so many MiB of zeros each.
+pub(crate) fn inflating(time_ms: i64, records: &[(&str, usize)]) -> BytesMut {
+    let mut builder = BatchBuilder::new(time_ms).compression(Compression::Zstd);
+    for (key, mebibytes) in records {
+        let value = vec![0; mebibytes << 20];
+        let record = NewRecord::keyed(time_ms, key.as_bytes(), &value);
+        builder.push(&record).unwrap();
+    }
+    builder.build()
+}
+
+#[test]
+fn a_snapshot_comes_in_bounded_parts_and_no_read_copies_a_huge_record() {
+    let mut rig = rig(&[ON]);
+    let sizes = [("a", 8), ("b", 0), ("huge", 18), ("c", 0)];
+    let batch = inflating(rig.now.wall.as_millis(), &sizes);
+    let mut append = append("t", batch);
+    append.inspect_bytes_max = 32 << 20;
+    rig.ask(PartitionCommand::Append(append).into());
+    let part = |rig: &mut Rig, from| {
+        let origin = rig.send(read(KeyWish::Snapshot(Offset::new(from))));
+        rig.fetched(origin).unwrap().map(|one| shown(&one))
+    };
+    assert_eq!(part(&mut rig, 0).unwrap(), "a@0");
+    assert_eq!(part(&mut rig, 1).unwrap(), "b@1");
+    for refused in [part(&mut rig, 2), rig.value("huge")] {
+        let error = refused.unwrap_err().to_string();
+        assert!(error.contains("large record 2"), "{error}");
+    }
+    assert_eq!(rig.swap("huge", at(2)), Ok(4));
+    assert!(part(&mut rig, 2).unwrap().starts_with("c@3"));
+}
+
+#[test]
+fn a_record_waits_only_if_its_copy_has_room_for_the_brokers_headers() {
+    let mut rig = rig(&[ON, delays::ON]);
+    let mut headers = vec![(&b""[..], None); 65_501];
+    headers[65_500] = (&b"rmq-delay"[..], Some(&b"1s"[..]));
+    let stored = [0, 1].map(|left_out| {
+        let time = rig.now.wall.as_millis();
+        let mut builder = BatchBuilder::new(time);
+        let record = NewRecord {
+            headers: &headers[left_out..],
+            ..NewRecord::keyed(time, b"a", b"a")
+        };
+        builder.push(&record).unwrap();
+        rig.append("t", builder.build()).is_ok()
+    });
+    assert_eq!(stored, [false, true]);
+    rig.pass(Duration::from_secs(2));
+    assert_eq!(rig.value("a").unwrap(), "a@1");
 }

@@ -15,6 +15,7 @@ use model::partitioner::partition_for;
 
 use super::Ready;
 use crate::ask::Ask;
+use crate::list::number;
 
 /// The condition on these records. It is about `key`, or without one about the end of the partition.
 ///
@@ -43,9 +44,14 @@ pub(crate) fn expects(
             Version::None | Version::Any => bad("`*` is about a key; name it with if_key"),
         };
     };
+    // An election could take the record back, and another writer with the same version would succeed too.
+    if ask.query.get("acks").is_some_and(|acks| acks != "all") {
+        return bad("a condition on a key needs acks=all");
+    }
     // Another partition would not have the key, and would let every writer through that expects none.
     let home = partition_for(Some(&key), topic.partitions.len(), 0);
-    if home != partition.get() && ask.query.get("partition").is_none() {
+    let is_named = number(&ask.query, "partition")? == Some(partition.get() as usize);
+    if home != partition.get() && !is_named {
         return bad(&format!(
             "the key of the condition lives in partition {home}, and the records go to {partition}; \
              add partition={home}, or use a topic with one partition"

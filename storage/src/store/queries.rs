@@ -99,6 +99,13 @@ impl Store {
         holes.map(|hole| hole.from..hole.upto)
     }
 
+    /// Whether a read from this offset ends early, at a range whose repair is not complete.
+    #[must_use]
+    pub fn hides_above(&self, id: LogId, from: Offset) -> bool {
+        let log = self.shared.logs.get(&id);
+        log.is_some_and(|log| log.mending.limit_read(from, log.log_end) != Some(log.log_end))
+    }
+
     /// Offsets and epoch of a log.
     #[must_use]
     pub fn bounds(&self, id: LogId) -> Option<LogBounds> {

@@ -133,6 +133,8 @@ impl Snapshot {
     }
 
     async fn try_next(&mut self, desk: &Desk, reading: &mut Reading) -> Result<Page, Problem> {
+        // An index that is behind makes this wait, which must not stop all other readers.
+        let _share = desk.snapshots.acquire().await;
         let _turn = desk.readers.acquire().await;
         let (mut parts, mut ends) = (BTreeMap::new(), Vec::new());
         let (mut records, mut bytes) = (0, 0);
