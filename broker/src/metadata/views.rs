@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use api::error::MetadataError;
 use api::metadata::{ConfigChange, ConfigOp, NewTopic, TopicKey};
-use api::view::{NEWEST, OF, PREFIX};
+use api::view::{BEHIND_MS, BEHIND_RECORDS, NEWEST, OF, PREFIX};
 use model::ids::{MetaIndex, TopicId};
 use model::limits::view::VIEWS_MAX;
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
@@ -354,7 +354,13 @@ pub(super) fn check_view_configs(
             "a view has no log, so it has no {key}; fix: set that on its source"
         )));
     }
-    if Rule::of(configs).is_some_and(|rule| rule.is_newest) && !source.has_key_index() {
+    let rule = Rule::of(configs).unwrap_or_default();
+    if rule.behind_ms_max == Some(0) || rule.behind_records_max == Some(0) {
+        return Err(MetadataError::InvalidConfig(format!(
+            "with {BEHIND_MS} or {BEHIND_RECORDS} at 0 every reader jumps over every record; fix: give more, or -1 for no jumps"
+        )));
+    }
+    if rule.is_newest && !source.has_key_index() {
         let name = &source.name;
         return Err(MetadataError::InvalidConfig(format!(
             "{NEWEST} needs the key index of {name}; fix: rapidmq topic alter {name} --set rapidmq.keys.index=true"

@@ -42,11 +42,14 @@ type Place = (LogId, TopicId, bool);
 pub(super) struct Views {
     readers: BTreeMap<Origin, Reader>,
     of_log: BTreeMap<LogId, BTreeSet<Origin>>,
+    /// The readers of each log that wait for its next event. So an event costs no more than the turns before it did.
+    asleep: BTreeMap<LogId, BTreeSet<Origin>>,
     /// The readers that have work, in the order of their turns. One that was answered meanwhile is passed by.
     ready: VecDeque<Origin>,
     is_armed: bool,
-    /// The range that was last found to show nothing. A long poll asks twice, and kafka-go moves one offset per carrier.
-    blanks: BTreeMap<Place, (Offset, Offset)>,
+    /// Two ranges that show nothing: the one that reaches furthest, and the last other one. A long poll asks twice, and
+    /// kafka-go moves one offset per carrier.
+    blanks: BTreeMap<Place, [(Offset, Offset); 2]>,
 }
 
 #[derive(Debug)]
@@ -81,10 +84,17 @@ impl Views {
         if self.blanks.len() >= BLANKS_MAX {
             self.blanks.clear();
         }
-        let known = self.blanks.entry(place).or_insert((from, upto));
-        *known = match from <= known.1 && known.0 <= upto {
-            true => (known.0.min(from), known.1.max(upto)),
-            false => (from, upto),
+        let known = self.blanks.entry(place).or_insert([(from, upto); 2]);
+        let (mut joined, mut other) = ((from, upto), None);
+        for one in *known {
+            match one.0 <= joined.1 && joined.0 <= one.1 {
+                true => joined = (joined.0.min(one.0), joined.1.max(one.1)),
+                false => other = other.or(Some(one)),
+            }
+        }
+        *known = match other.unwrap_or(joined) {
+            other if other.1 > joined.1 => [other, joined],
+            other => [joined, other],
         };
         debug_assert!(self.blanks.len() <= BLANKS_MAX, "the ranges are bounded");
     }
@@ -118,8 +128,8 @@ impl Shard {
             Ok(opened) => opened,
             Err(error) => return self.reply_fetched(origin, Err(error)),
         };
-        let blank = self.views.blanks.get(&place);
-        let blank = blank.filter(|(from, upto)| (*from..*upto).contains(&fetch.offset));
+        let mut blanks = self.views.blanks.get(&place).into_iter().flatten();
+        let blank = blanks.find(|(from, upto)| (*from..*upto).contains(&fetch.offset));
         let blank_upto = blank.map_or(fetch.offset, |(_, upto)| *upto);
         let until = fetch.wait_until.filter(|until| *until > now.instant);
         let reader = Reader {
@@ -162,7 +172,7 @@ impl Shard {
     /// Notes that a log has new records, a new start, or an answer of the device.
     #[inline(never)]
     pub(super) fn wake_views(&mut self, log: LogId) {
-        for origin in self.readers_of(log) {
+        for origin in self.views.asleep.remove(&log).into_iter().flatten() {
             self.wake_view(origin);
         }
     }
@@ -201,7 +211,7 @@ impl Shard {
         if !changes.iter().any(matters) {
             return;
         }
-        self.views.blanks.clear();
+        self.forget_blanks(changes);
         for origin in Vec::from_iter(self.views.readers.keys().copied()) {
             let Some(reader) = self.take_reader(origin) else {
                 continue;
@@ -232,6 +242,22 @@ impl Shard {
         if !self.views.ready.is_empty() {
             self.arm_views();
         }
+    }
+
+    /// Forgets the ranges that a change may have made wrong. The others keep slow readers from falling below the log start.
+    fn forget_blanks(&mut self, changes: &[Change]) {
+        let mut changed = BTreeSet::new();
+        for change in changes {
+            if let Change::TopicConfigChanged(topic) | Change::TopicDeleted(topic) = change {
+                changed.insert(*topic);
+            } else if let Change::BrokersChanged | Change::Everything = change {
+                return self.views.blanks.clear();
+            }
+        }
+        self.views.blanks.retain(|(_, id, _), _| {
+            let view = self.image.view(*id).filter(|_| !changed.contains(id));
+            view.is_some_and(|view| !changed.contains(&view.source))
+        });
     }
 
     fn open_view(
@@ -310,6 +336,9 @@ impl Shard {
         );
         let has_deadline = reader.scan.fetch.wait_until.is_some();
         let is_late = reader.timer.is_none() && (has_deadline || reader.has_waited);
+        if let Step::Wait(_) = step {
+            self.views.asleep.entry(place.0).or_default().insert(origin);
+        }
         match step {
             Step::Done(result) => self.end_reader(origin, result),
             Step::Again if is_crowded && reader.scan.has_records() => {
@@ -416,6 +445,9 @@ impl Shard {
         debug_assert!(was_listed, "every reader is listed under its log");
         if others.is_empty() {
             self.views.of_log.remove(&log);
+            self.views.asleep.remove(&log);
+        } else if let Some(asleep) = self.views.asleep.get_mut(&log) {
+            asleep.remove(&origin);
         }
         Some(reader)
     }

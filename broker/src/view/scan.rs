@@ -1,9 +1,9 @@
 //! One fetch from a view, in turns.
 //!
 //! Owns: the position of the scan, the fate of each record, and the moment at which the fetch is answered.
-//! Never: shows a record that it could not judge; reads beyond the reader's isolation.
+//! Never: shows a record that it could not judge; passes a batch that it cannot read; reads beyond the reader's isolation.
 //! Invariants: every shown record between the fetch's offset and the position is in the answer. A turn ends after its budget
-//! and one batch. A scan that holds records never waits.
+//! and a bounded part of one batch. A scan that holds records never waits.
 //! Source: docs/design/views.md#scans.
 
 use api::error::ReadError;
@@ -13,8 +13,8 @@ use model::batch::parked::{carrier, is_hidden};
 use model::batch::{BatchError, BatchInfo, Record, Records, Stage};
 use model::filter::{Candidate, Verdict};
 use model::instructions::expiry_of;
-use model::limits::FETCH_BYTES_MAX;
-use model::limits::view::{ANSWER_WORK_BYTES, ROUND_WORK_BYTES};
+use model::limits::view::{ANSWER_WORK_BYTES, BATCH_WORK_BYTES, ROUND_WORK_BYTES};
+use model::limits::{BATCH_BYTES_MAX, COPIED_BYTES_MAX, FETCH_BYTES_MAX};
 use model::offset::Offset;
 use model::time::Now;
 use storage::{LogId, ReadBudget, ReadOutcome, Store, TimeLookup};
@@ -30,6 +30,8 @@ const RECORD_COST_BYTES: usize = 64;
 const READ_COST_BYTES: usize = 1_024;
 /// Compressing a byte costs as much as scanning so many.
 const PACKING_COST: usize = 8;
+/// Bytes of a record that fits a batch of its own, whatever its deltas become.
+const FITTING_BYTES_MAX: usize = BATCH_BYTES_MAX as usize - 1_024;
 
 /// The key index of a partition, as a scan uses it.
 #[derive(Clone, Copy)]
@@ -58,7 +60,7 @@ pub(crate) struct Turn<'a> {
 pub(crate) struct Tally {
     pub(crate) scanned: u64,
     pub(crate) matched: u64,
-    /// Left out because they are too large for the filter, or cannot be read.
+    /// Left out because they are too large for the filter, or refused because they cannot be read or copied.
     pub(crate) unjudged: u64,
     /// Offsets that were passed by without a look, because they are too old or too far behind.
     pub(crate) skipped: u64,
@@ -92,6 +94,27 @@ enum Jump {
     Done,
 }
 
+/// What one turn has found in a batch.
+#[derive(Default)]
+struct Judged<'a> {
+    shown: Vec<Record<'a>>,
+    tally: Tally,
+    /// The cost of the filter, in bytes.
+    work: usize,
+    /// The first record that is left to the next turn.
+    rest: Option<Offset>,
+}
+
+/// How far a turn has come in a batch.
+enum Taken {
+    All,
+    Upto(Offset),
+    /// The answer has no room.
+    Nothing,
+    /// No reader gets past this offset.
+    Blocked(Offset),
+}
+
 /// An unanswered fetch from a view.
 #[derive(Debug)]
 pub(crate) struct Scan {
@@ -106,6 +129,14 @@ pub(crate) struct Scan {
     work: usize,
     jump: Jump,
     is_checked: bool,
+}
+
+impl Tally {
+    fn add(&mut self, judged: &Judged<'_>) {
+        self.scanned += judged.tally.scanned;
+        self.unjudged += judged.tally.unjudged;
+        self.matched += judged.shown.len() as u64;
+    }
 }
 
 impl Scan {
@@ -248,11 +279,7 @@ impl Scan {
             let pieces = match turn.store.read(turn.now, turn.log, self.at, end, budget) {
                 ReadOutcome::Ready { records, .. } => records,
                 ReadOutcome::Pending => return Step::Wait(Need::Device),
-                // The reader meets the error with its next fetch.
-                ReadOutcome::Damaged(_) if self.has_moved() => return self.done(turn),
-                ReadOutcome::Damaged(offset) => {
-                    return Step::Done(Err(ReadError::Damaged { offset }));
-                }
+                ReadOutcome::Damaged(offset) => return self.fail(turn, offset),
             };
             for piece in pieces {
                 if let Some(step) = self.take_piece(turn, &piece, &mut scratch) {
@@ -309,10 +336,13 @@ impl Scan {
                     self.jump = Jump::Seeking(oldest, self.end(turn));
                     return Some(Step::Again);
                 }
-            } else if !self.is_void(turn, &info)
-                && !self.take_batch(turn, (piece, batch), &info, scratch)
-            {
-                return Some(self.done(turn));
+            } else if !self.is_void(turn, &info) {
+                match self.take_batch(turn, (piece, batch), &info, scratch) {
+                    Taken::All => {}
+                    Taken::Upto(rest) => return Some(self.pause(turn, rest)),
+                    Taken::Nothing => return Some(self.done(turn)),
+                    Taken::Blocked(offset) => return Some(self.fail(turn, offset)),
+                }
             }
             self.answer.reach(&info);
             self.move_to(info.end_offset());
@@ -326,90 +356,102 @@ impl Scan {
         None
     }
 
-    /// Adds the shown records of a batch to the answer; `false` if they have no room.
+    /// Adds shown records of a batch to the answer.
     fn take_batch(
         &mut self,
         turn: &mut Turn<'_>,
         (piece, batch): (&Bytes, &[u8]),
         info: &BatchInfo,
         scratch: &mut Vec<u8>,
-    ) -> bool {
+    ) -> Taken {
         debug_assert_eq!(info.len(), batch.len(), "the header describes this batch");
         scratch.clear();
-        let mut tally = turn.tally;
-        let shown = self.judge_all((turn, &mut tally), (batch, info), scratch);
-        let is_readable = shown.is_ok();
-        let shown = shown.unwrap_or_default();
-        let is_whole = shown.len() as u64 == u64::from(info.last_offset_delta) + 1
+        let Ok(judged) = self.judge(turn, (batch, info), scratch) else {
+            turn.tally.unjudged += u64::from(info.records);
+            // A failure may have emptied the buffer.
+            self.spend(turn, BATCH_WORK_BYTES.max(scratch.capacity()));
+            return Taken::Blocked(info.base_offset.max(self.at));
+        };
+        let is_whole = judged.shown.len() as u64 == u64::from(info.last_offset_delta) + 1
             && info.stage != Stage::Parked
             && !info.is_transactional;
-        let bytes = if is_whole {
-            batch.len()
-        } else {
-            Answer::room_for(&shown)
-        };
-        let fits = shown.is_empty() || self.has_room(bytes);
-        if fits {
-            tally.scanned += u64::from(info.records);
-            tally.matched += shown.len() as u64;
-            tally.unjudged += if is_readable {
-                0
-            } else {
-                u64::from(info.records)
-            };
-            if is_whole {
+        let work = judged.work;
+        let taken = match is_whole {
+            true if !self.has_room(batch.len()) => Taken::Nothing,
+            true => {
                 self.answer.push_whole(piece.slice_ref(batch));
-            } else {
-                let lost = shown
-                    .iter()
-                    .filter(|record| self.answer.push(record, info).is_err());
-                tally.unjudged += lost.count() as u64;
+                turn.tally.add(&judged);
+                Taken::All
             }
-            turn.tally = tally;
-        }
-        // A failure may have emptied the buffer.
-        let unpacked = if is_readable {
-            scratch.len()
-        } else {
-            scratch.capacity()
+            false => self.copy(turn, judged, info),
         };
-        self.spend(turn, unpacked + info.records as usize * RECORD_COST_BYTES);
-        fits
+        self.spend(turn, work + scratch.len());
+        taken
     }
 
-    fn judge_all<'a>(
+    /// Judges the records of a batch from the position on, until that has cost enough.
+    fn judge<'a>(
         &self,
-        (turn, tally): (&Turn<'_>, &mut Tally),
+        turn: &Turn<'_>,
         (batch, info): (&'a [u8], &BatchInfo),
         scratch: &'a mut Vec<u8>,
-    ) -> Result<Vec<Record<'a>>, BatchError> {
+    ) -> Result<Judged<'a>, BatchError> {
         debug_assert!(!info.is_control, "a marker is no record");
         let (lens, wall_ms) = (&self.lens, turn.store.trusted_wall_ms(turn.now));
         let oldest = self.oldest_ms(turn);
-        let mut shown = Vec::new();
+        let (mut judged, mut shown_bytes) = (Judged::default(), 0);
         for record in Records::open(batch, info, scratch)? {
             let record = record?;
             let candidate = Candidate::new(&record, info, self.fetch.partition);
+            if candidate.offset < self.at {
+                continue;
+            }
+            // A record that cannot be copied is the first of its turn, so that all before it are delivered.
+            let is_full = judged.work + shown_bytes >= BATCH_WORK_BYTES;
+            if judged.work > 0 && (is_full || !is_copyable(&record, info)) {
+                judged.rest = Some(candidate.offset);
+                break;
+            }
             let is_over = || expiry_of(&record, info).is_some_and(|at| at <= wall_ms);
             let is_superseded =
                 |(keys, key): (Keys<'_>, _)| (keys.is_superseded)(key, candidate.offset);
-            let is_out = candidate.offset < self.at
-                || (0..oldest).contains(&candidate.timestamp_ms)
+            let is_out = (0..oldest).contains(&candidate.timestamp_ms)
                 || is_hidden(&record, info)
                 || lens.obeys_headers && is_over()
                 || turn.keys.zip(record.key).is_some_and(is_superseded);
-            let verdict = match &lens.rule.filter {
-                _ if is_out => Verdict::NoMatch,
-                Some(filter) => filter.judge(&candidate),
-                None => Verdict::Match,
-            };
-            match verdict {
-                Verdict::Match => shown.push(record),
-                Verdict::NoMatch => {}
-                Verdict::TooLarge => tally.unjudged += 1,
+            let filter = lens.rule.filter.as_ref().filter(|_| !is_out);
+            judged.tally.scanned += 1;
+            judged.work += RECORD_COST_BYTES + filter.map_or(0, |filter| filter.work(&record));
+            match filter.map(|filter| filter.judge(&candidate)) {
+                None if is_out => {}
+                None | Some(Verdict::Match) => {
+                    shown_bytes += record.raw.len();
+                    judged.shown.push(record);
+                }
+                Some(Verdict::NoMatch) => {}
+                Some(Verdict::TooLarge) => judged.tally.unjudged += 1,
             }
         }
-        Ok(shown)
+        Ok(judged)
+    }
+
+    /// Copies the shown records into batches of the answer.
+    fn copy(&mut self, turn: &mut Turn<'_>, judged: Judged<'_>, info: &BatchInfo) -> Taken {
+        if let Some(first) = judged.shown.first() {
+            if !is_copyable(first, info) {
+                turn.tally.unjudged += 1;
+                return Taken::Blocked(first.offset(info));
+            }
+            if !self.has_room(Answer::room_for(&judged.shown)) {
+                return Taken::Nothing;
+            }
+        }
+        turn.tally.add(&judged);
+        for record in judged.shown {
+            let pushed = self.answer.push(&record, info);
+            assert!(pushed.is_ok(), "a record that may be copied fits a batch");
+        }
+        judged.rest.map_or(Taken::All, Taken::Upto)
     }
 
     /// Whether a batch holds nothing for this reader, whatever its records say.
@@ -474,10 +516,32 @@ impl Scan {
         self.work = self.work.saturating_add(bytes);
     }
 
+    /// Ends a turn inside a batch.
+    fn pause(&mut self, turn: &mut Turn<'_>, rest: Offset) -> Step {
+        debug_assert!(rest > self.at, "a turn judges a record");
+        self.move_to(rest);
+        let packed = self.answer.take_packed();
+        self.spend(turn, packed * PACKING_COST);
+        Step::Again
+    }
+
+    /// Stops at an offset. A reader that has moved meets the error with its next fetch.
+    fn fail(&mut self, turn: &mut Turn<'_>, offset: Offset) -> Step {
+        match self.has_moved() {
+            true => self.done(turn),
+            false => Step::Done(Err(ReadError::Damaged { offset })),
+        }
+    }
+
     fn done(&mut self, turn: &mut Turn<'_>) -> Step {
         let fetched = self.finish(turn.store, turn.log, &turn.bounds);
         let packed = self.answer.take_packed();
         self.spend(turn, packed * PACKING_COST);
         Step::Done(Ok(fetched))
     }
+}
+
+/// Whether a record may go into another batch. A few stored bytes can stand for very many.
+fn is_copyable(record: &Record<'_>, info: &BatchInfo) -> bool {
+    record.raw.len() <= info.len().clamp(COPIED_BYTES_MAX, FITTING_BYTES_MAX)
 }

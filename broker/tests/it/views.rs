@@ -24,13 +24,14 @@ use broker::metadata::restored::Restoring;
 use broker::metadata::{MetadataCommand, describe_configs, metadata_view, shard_of};
 use broker::{CoreMessage, Router};
 use bytes::BytesMut;
-use model::batch::{BatchBuilder, BatchInfo, Batches, NewRecord, Stage};
+use model::batch::{BatchBuilder, BatchInfo, Batches, Compression, NewRecord, Stage};
 use model::ids::{PartitionId, ShardId, TopicId};
 use model::offset::{LeaderEpoch, Offset};
 
 use crate::ask::{P0, fetch, large_batch, named, offsets};
 use crate::delays::{ON, delivered, records};
 use crate::disk::Hold;
+use crate::keys::inflating;
 use crate::rig::{OWN, Rig};
 
 pub(crate) const EU: (&str, &str) = (FILTER, r#"header.region == "eu""#);
@@ -333,6 +334,64 @@ fn a_value_that_is_too_large_for_the_filter_is_left_out_and_counted() {
 }
 
 #[test]
+fn a_batch_that_costs_much_is_judged_over_several_turns() {
+    let filter = ["has(header.x)"; 60].join("||") + r#"||key=="k""#;
+    let mut rig = rig(&[], &[(FILTER, &filter)]);
+    let mut builder = BatchBuilder::new(1).compression(Compression::Zstd);
+    let headers = vec![(&b""[..], None); 10_000];
+    for key in [b"x", b"x", b"x", b"x", b"k", b"x", b"x", b"x", b"x", b"k"] {
+        let record = NewRecord {
+            headers: &headers,
+            ..NewRecord::keyed(1, key, key)
+        };
+        builder.push(&record).unwrap();
+    }
+    rig.append("t", builder.build()).unwrap();
+    let first = rig.fetch(fetch("v", 0)).unwrap();
+    assert!(delivered(&first, 0).is_empty() && first.bytes > 0);
+    assert_eq!(rig.shown("v", 0), ["k@4", "k@9"]);
+}
+
+#[test]
+fn a_reader_stops_with_an_error_at_what_the_view_cannot_read_or_copy() {
+    let mut rig = rig(&[], &[(FILTER, r#"key != "x""#)]);
+    let sizes = [("a", 0), ("huge", 18), ("x", 0), ("b", 0)];
+    let time = rig.now.wall.as_millis();
+    rig.append("t", inflating(time, &sizes)).unwrap();
+    let mut garbled = inflating(time, &[("c", 1)]);
+    garbled[model::batch::HEADER_BYTES] ^= 1;
+    let crc = model::batch::crc_with_batch(0, &garbled[21..]);
+    garbled[17..21].copy_from_slice(&crc.to_be_bytes());
+    rig.append("t", garbled).unwrap();
+    for (from, shown) in [(0, "a@0"), (2, "b@3")] {
+        let fetched = rig.fetch(fetch("v", from)).unwrap();
+        assert_eq!(delivered(&fetched, from), [shown]);
+        let offset = Offset::new(offsets(&fetched)[0].1 + 1);
+        let next = rig.fetch(fetch("v", offset.get()));
+        assert_eq!(next, Err(ReadError::Damaged { offset }));
+    }
+}
+
+#[test]
+fn a_slow_reader_below_the_start_outlasts_other_readers_and_changes_of_other_topics() {
+    let mut rig = rig(&[], &[EU]);
+    rig.create("other", &[]);
+    for text in ["a", "B", "cde"] {
+        rig.append("t", letters(text)).unwrap();
+    }
+    assert!(rig.shown("v", 2).is_empty());
+    let full = Fetch {
+        bytes_max: 1,
+        ..fetch("v", 0)
+    };
+    rig.append("t", letters("F")).unwrap();
+    assert_eq!(delivered(&rig.fetch(full).unwrap(), 0), ["B@1"]);
+    delete_before(&mut rig, "t", 5).unwrap();
+    rig.alter("other", "retention.ms", "1000");
+    assert_eq!(rig.shown("v", 3), ["F@5"]);
+}
+
+#[test]
 fn offsets_and_epochs_are_those_of_the_source() {
     let mut rig = rig(&[], &[EU]);
     rig.append("t", letters("aB")).unwrap();
@@ -493,6 +552,8 @@ fn each_wrong_view_is_refused_with_its_fix() {
             new_view("w", "t", &[(NEWEST, "true")]),
             "rapidmq.keys.index=true",
         ),
+        (new_view("w", "t", &[(BEHIND_RECORDS, "0")]), "give more"),
+        (new_view("w", "t", &[(BEHIND_MS, "0")]), "give more"),
         (wide, "leave them out"),
         (Rig::new_topic("w", 1, &[EU]), "--view-of"),
         (Rig::new_topic("v", 1, &[]), "already exists"),
