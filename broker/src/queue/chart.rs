@@ -15,10 +15,10 @@ use model::batch::parked::is_hidden;
 use model::batch::{BatchInfo, Records};
 use model::filter::Candidate;
 use model::ids::PartitionId;
-use model::limits::priority::{EDITIONS_MAX, LEVELS_MAX, MARKS_MAX};
+use model::limits::priority::{BATCH_WORK_BYTES, EDITIONS_MAX, LEVELS_MAX, MARKS_MAX};
 use model::limits::queue::RANGES_MAX;
 use model::offset::Offset;
-use model::priority::Scheme;
+use model::priority::{Cause, Scheme};
 use model::time::Now;
 
 use super::source::{Later, Read, Source, UNAVAILABLE_OFFSETS};
@@ -30,6 +30,8 @@ const BLOCK_BYTES: usize = 64 << 10;
 const TURN_BYTES_MAX: usize = 1 << 20;
 /// What a step costs at least, in such bytes.
 const STEP_BYTES: usize = 1 << 10;
+/// What a record costs besides the rules, in such bytes.
+const RECORD_BYTES: usize = 64;
 
 /// Records of each level.
 pub(super) type Counts = [u64; LEVELS_MAX];
@@ -165,11 +167,15 @@ impl Chart {
                 break;
             }
             let within = (source.tp.partition, from..limit);
-            for (span, level) in self.levels_in((info, batch), within, &mut unpacked) {
+            let (levels, reached) = self.levels_in((info, batch), within, None, &mut unpacked);
+            for (span, level) in levels {
                 counts[usize::from(level)] += length(&span);
             }
             source.sorted_bytes += batch.len();
-            end = info.end_offset().min(limit);
+            end = reached;
+            if end < info.end_offset() {
+                break;
+            }
         }
         source.sorted_bytes += unpacked;
         debug_assert!(
@@ -182,30 +188,42 @@ impl Chart {
         Ok((end, counts))
     }
 
-    /// The records of a batch within a span, as neighbours of one level. Adds the bytes that it decompresses to `unpacked`.
+    /// The records of a batch within a span, as neighbours of one level, and the offset up to which it has judged them. It stops
+    /// after a bounded amount of work, or when it has `enough` records of a level. Adds what decompression and rules cost to `cost`.
     pub(super) fn levels_in(
         &self,
         (info, batch): (&BatchInfo, &[u8]),
         (partition, within): (PartitionId, Span),
-        unpacked: &mut usize,
-    ) -> Vec<(Span, u8)> {
+        enough: Option<(u8, u64)>,
+        cost: &mut usize,
+    ) -> (Vec<(Span, u8)>, Offset) {
         debug_assert_eq!(info.len(), batch.len(), "the header describes this batch");
         let within = within.start.max(info.base_offset)..within.end.min(info.end_offset());
         if info.is_control || info.records == 0 || within.is_empty() {
-            return Vec::new();
+            return (Vec::new(), within.end);
         }
         let (mut scratch, mut found) = (Vec::new(), Vec::<(Span, u8)>::new());
+        let ((wanted, mut missing), mut end) = (enough.unwrap_or((0, u64::MAX)), within.end);
+        debug_assert!(missing > 0, "a call judges a record");
+        let (mut judged, mut work) = (0, 0);
+        // The rest is parsed too, because a malformed record changes the level of all.
         let walked = Records::open(batch, info, &mut scratch).and_then(|mut records| {
             records.try_for_each(|record| {
                 let record = record?;
                 let offset = record.offset(info);
-                if !within.contains(&offset) || is_hidden(&record, info) {
+                if !(within.start..end).contains(&offset) || is_hidden(&record, info) {
                     return Ok(());
                 }
                 let candidate = Candidate::new(&record, info, partition);
-                let level = self
-                    .scheme_at(offset)
-                    .map_or(0, |scheme| scheme.level_of(&candidate).0);
+                let scheme = self.scheme_at(offset);
+                let (level, cause) =
+                    scheme.map_or((0, Cause::Default), |one| one.level_of(&candidate));
+                let ruling = scheme.filter(|_| cause != Cause::Header);
+                (judged, work) = (judged + 1, work + ruling.map_or(0, |one| one.work(&record)));
+                missing -= u64::from(level == wanted);
+                if missing == 0 || work + judged * RECORD_BYTES >= BATCH_WORK_BYTES {
+                    end = offset.next();
+                }
                 match found.last_mut() {
                     Some((last, same)) if last.end == offset && *same == level => {
                         last.end = offset.next()
@@ -215,12 +233,15 @@ impl Chart {
                 Ok(())
             })
         });
-        *unpacked += scratch.capacity();
+        *cost += scratch.capacity() + work;
         // A payload that does not decompress goes to the workers, as it does without priorities.
-        walked.map_or_else(|_| vec![(within, 0)], |()| found)
+        walked.map_or_else(
+            |_| (vec![(within.clone(), 0)], within.end),
+            |()| (found, end),
+        )
     }
 
-    /// Reads the levels of some records for [`Self::take_level`]. A later call goes on where this one has stopped.
+    /// Reads the levels of some records for [`Self::level_of`]. A later call goes on where this one has stopped.
     pub(super) fn look_up(
         &mut self,
         (now, source): (Now, &mut Source<'_>),
@@ -247,12 +268,9 @@ impl Chart {
                 Read::Damaged(_) | Read::Unavailable => {}
                 Read::Batches(batches) => {
                     let (info, batch) = &batches[0];
-                    (cost, end) = (cost + batch.len(), info.end_offset());
-                    levels = Some(self.levels_in(
-                        (info, batch),
-                        (source.tp.partition, first..end),
-                        &mut cost,
-                    ));
+                    let within = (source.tp.partition, first..Offset::MAX);
+                    let (found, reached) = self.levels_in((info, batch), within, None, &mut cost);
+                    (cost, end, levels) = (cost + batch.len(), reached, Some(found));
                 }
             }
             while let Some(offset) = unknown.pop_if(|offset| *offset < end) {
@@ -269,8 +287,15 @@ impl Chart {
     }
 
     /// The level of a record after [`Self::look_up`]; `None` if it could not be read.
-    pub(super) fn take_level(&mut self, offset: Offset) -> Option<u8> {
-        self.looked_up.remove(&offset).unwrap_or(Some(0))
+    pub(super) fn level_of(&self, offset: Offset) -> Option<u8> {
+        self.looked_up.get(&offset).copied().unwrap_or(Some(0))
+    }
+
+    /// Forgets what [`Self::look_up`] has found for a command that has ended.
+    pub(super) fn forget_levels(&mut self, offsets: &[Offset]) {
+        for offset in offsets {
+            self.looked_up.remove(offset);
+        }
     }
 
     /// Forgets the marks that no queue needs.

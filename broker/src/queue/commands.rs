@@ -288,11 +288,10 @@ impl Queue {
         offsets: &[Offset],
     ) -> Result<Vec<Requeued>, QueueError> {
         let scattered = offsets.chunk_by(|a, b| a.get().checked_add(1) == Some(b.get()));
-        self.check_room(scattered.count())?;
-        Ok(offsets
-            .iter()
-            .map(|offset| self.requeue(cx, *offset))
-            .collect())
+        let room = self.check_room(scattered.count(), 1);
+        let done = room.map(|()| Vec::from_iter(offsets.iter().map(|one| self.requeue(cx, *one))));
+        cx.chart.forget_levels(offsets);
+        done
     }
 
     fn finish_all(
@@ -306,6 +305,7 @@ impl Queue {
             scattered
                 .filter(|run| run.iter().all(|(first, _)| *first > self.start()))
                 .count(),
+            1 + self.lanes.as_ref().map_or(0, |lanes| lanes.each.len()),
         )?;
         let end = cx.source.visible.high_watermark;
         Ok(ranges
@@ -314,10 +314,10 @@ impl Queue {
             .sum())
     }
 
-    /// Each range of an operator can add two runs.
-    fn check_room(&self, ranges: usize) -> Result<(), QueueError> {
+    /// Each range of an operator can add two runs to each window that it changes: the queue's, and those of the lanes.
+    fn check_room(&self, ranges: usize, windows: usize) -> Result<(), QueueError> {
         debug_assert!(ranges <= RANGES_MAX, "the command was checked");
-        if ranges > 0 && self.run_count() + 2 * ranges > RUNS_MAX {
+        if ranges > 0 && self.run_count() + 2 * ranges * windows > RUNS_MAX {
             let what = format!(
                 "queue {} would have more than {RUNS_MAX} scattered ranges; fix: name fewer, and let the workers finish them first",
                 self.group

@@ -34,6 +34,8 @@ const PASSED_BYTES_MAX: usize = 2 << 20;
 const UNPACKED_BYTES_MAX: usize = 16 << 20;
 /// A larger batch is cut if less than a quarter of it is handed out.
 const CUT_BYTES_MIN: usize = 64 << 10;
+/// Records of its level that a hand-out judges beyond those that it wants, because some may have expired.
+const SPARE_RECORDS: u64 = 32;
 /// The pause before an unreadable range is tried again, ms.
 const DAMAGE_PAUSE_MS: u64 = 10_000;
 
@@ -47,7 +49,7 @@ struct Hand<'a> {
     taken: u64,
     /// Bytes that were read for it.
     read: usize,
-    /// Bytes that were decompressed for it.
+    /// Bytes that were decompressed for it, and the work of rules.
     unpacked: usize,
     is_closed: bool,
     acquired: Acquired,
@@ -179,12 +181,7 @@ impl Queue {
                 }
                 Read::Batches(batches) => {
                     hand.read += batches.iter().map(|(_, batch)| batch.len()).sum::<usize>();
-                    next = batches.into_iter().try_fold(next, |from, batch| {
-                        let has_time = hand.unpacked < UNPACKED_BYTES_MAX;
-                        has_time
-                            .then(|| self.offer(cx, hand, from, batch))
-                            .ok_or(Later::Turn)
-                    })?;
+                    next = self.offer_all(cx, hand, next, batches)?;
                 }
             }
             debug_assert!(next > ready.start, "every read moves on");
@@ -220,7 +217,27 @@ impl Queue {
         !hand.is_closed && hand.taken < hand.wanted && self.room() > 0
     }
 
-    /// Deals with the ready offsets from `from` to the end of a batch, and returns that end.
+    /// Offers batches that follow each other, and returns the offset that it reaches.
+    fn offer_all(
+        &mut self,
+        cx: &Context<'_>,
+        hand: &mut Hand<'_>,
+        mut next: Offset,
+        batches: impl IntoIterator<Item = (BatchInfo, Bytes)>,
+    ) -> Result<Offset, Later> {
+        for (info, batch) in batches {
+            if hand.unpacked >= UNPACKED_BYTES_MAX {
+                return Err(Later::Turn);
+            }
+            next = self.offer(cx, hand, next, (info, batch));
+            if next < info.end_offset() {
+                break;
+            }
+        }
+        Ok(next)
+    }
+
+    /// Deals with the ready offsets from `from` to the end of a batch, or as far as it has judged them, and returns that end.
     fn offer(
         &mut self,
         cx: &Context<'_>,
@@ -228,16 +245,15 @@ impl Queue {
         from: Offset,
         (info, batch): (BatchInfo, Bytes),
     ) -> Offset {
-        let (level, end, (reach, lane_reach)) =
+        let (level, mut end, (reach, lane_reach)) =
             (hand.level, info.end_offset(), self.sorted_reaches(cx));
-        let in_lane = from..end.min(lane_reach);
+        let mut in_lane = from..end.min(lane_reach);
         let has_touched = self
             .window
             .next_ready(level, from..end.min(reach))
             .is_some();
-        let lane = self.lane(level);
-        let lane = lane.filter(|lane| lane.window.next_ready(0, in_lane.clone()).is_some());
-        if !self.wants_more(hand) || !has_touched && lane.is_none() {
+        let has_fresh = self.first_in_lane(level, &in_lane).is_some();
+        if !self.wants_more(hand) || !has_touched && !has_fresh {
             return end;
         }
         let bytes_max = HAND_OUT_BYTES_MAX.min(hand.acquire.bytes_max as usize);
@@ -245,18 +261,10 @@ impl Queue {
             hand.is_closed = true;
             return end;
         }
-        let (before, has_fresh, mut fresh) = (hand.taken, lane.is_some(), VecDeque::new());
-        if let Some(lane) = lane {
-            let within = (cx.source.tp.partition, in_lane.clone());
-            let sorted = cx
-                .chart
-                .levels_in((&info, &batch), within, &mut hand.unpacked);
-            for (span, _) in sorted.into_iter().filter(|(_, other)| *other == level) {
-                let runs = lane.window.runs_in(span);
-                fresh.extend(
-                    runs.filter_map(|(span, state)| (state.phase == Phase::Ready).then_some(span)),
-                );
-            }
+        let before = hand.taken;
+        let (mut fresh, judged) = self.fresh_in(cx, hand, (&info, &batch), &in_lane);
+        if judged < in_lane.end {
+            (in_lane.end, end) = (judged, judged);
         }
         if has_touched || !fresh.is_empty() {
             let fates =
@@ -267,7 +275,7 @@ impl Queue {
                 .chain(fates)
             {
                 let span = span.start.max(from)..span.end;
-                self.deal(cx, hand, (span, fate), (reach, &mut fresh));
+                self.deal(cx, hand, (span, fate), (reach.min(end), &mut fresh));
             }
         }
         if let Some(lane) = self.lane_mut(level).filter(|_| has_fresh) {
@@ -281,8 +289,44 @@ impl Queue {
             hand.unpacked += scratch.len();
             hand.acquired.bytes += batch.len();
             hand.acquired.records.push(batch);
+            // A batch is in a hand once.
+            hand.is_closed |= end < info.end_offset();
         }
         end
+    }
+
+    fn first_in_lane(&self, level: u8, within: &Span) -> Option<Offset> {
+        let (ready, _) = self.lane(level)?.window.next_ready(0, within.clone())?;
+        Some(ready.start)
+    }
+
+    /// The first ready records that a batch has in the lane of a hand, and the offset up to which these are all.
+    fn fresh_in(
+        &self,
+        cx: &Context<'_>,
+        hand: &mut Hand<'_>,
+        batch: (&BatchInfo, &[u8]),
+        within: &Span,
+    ) -> (VecDeque<Span>, Offset) {
+        let level = hand.level;
+        let Some((lane, first)) = self.lane(level).zip(self.first_in_lane(level, within)) else {
+            return (VecDeque::new(), within.end);
+        };
+        let most = match hand.acquire.mode {
+            AcquireMode::RecordLimit => self.room().min(hand.wanted - hand.taken),
+            AcquireMode::BatchOptimized => self.room(),
+        };
+        let (within, enough) = (
+            (cx.source.tp.partition, first..within.end),
+            Some((level, most + SPARE_RECORDS)),
+        );
+        let (sorted, end) = cx
+            .chart
+            .levels_in(batch, within, enough, &mut hand.unpacked);
+        let own = sorted.into_iter().filter(|(_, other)| *other == level);
+        let runs = own.flat_map(|(span, _)| lane.window.runs_in(span));
+        let ready = runs.filter_map(|(span, state)| (state.phase == Phase::Ready).then_some(span));
+        (ready.collect(), end)
     }
 
     /// Deals with some offsets of one fate, in order: the window's ready ones below `reach`, and the `fresh` records of the lane.

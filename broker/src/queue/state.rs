@@ -315,8 +315,8 @@ impl Queue {
     }
 
     /// Makes a record available again.
-    pub(super) fn requeue(&mut self, cx: &mut Context<'_>, offset: Offset) -> Requeued {
-        let level = cx.chart.take_level(offset);
+    pub(super) fn requeue(&mut self, cx: &Context<'_>, offset: Offset) -> Requeued {
+        let level = cx.chart.level_of(offset);
         if !cx.source.keeps(offset) {
             return Requeued::Gone;
         }

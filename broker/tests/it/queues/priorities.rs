@@ -384,3 +384,43 @@ fn configs_that_do_not_fit_together_are_refused_with_a_fix() {
         Ok(())
     );
 }
+
+#[test]
+fn a_record_that_is_named_twice_stays_in_its_lane() {
+    let mut rig = rig(&[THREE], &[]);
+    rig.spell("xx2x2");
+    assert_eq!(rig.work(1), [2]);
+    rig.spell("2");
+    assert_eq!(rig.work(1), [4]);
+    assert_eq!(rig.requeue(&[5, 5]), [Requeued::Unfinished; 2]);
+    assert_eq!(rig.work_off(), [vec![5], vec![0, 1, 3]]);
+}
+
+#[test]
+fn a_batch_that_is_judged_in_parts_goes_out_in_order_and_once() {
+    let mut rig = rig(&[THREE, (RULES, r#"1: key == "u""#)], &[]);
+    rig.spell(&("u".repeat(80) + &"x".repeat(70_000) + "uu"));
+    rig.spell("u");
+    assert_eq!(rig.take("b", 1), [(0, 0, 1)]);
+    assert_eq!(rig.work(60), Vec::from_iter(1..61));
+    rig.decide("b", (0, 0), RELEASE);
+    assert_eq!(rig.work(3), [0, 61, 62]);
+    let rest: Vec<u64> = (0..2).flat_map(|_| rig.work(99)).collect();
+    assert_eq!(rest, Vec::from_iter((63..80).chain(70_080..70_083)));
+    assert_eq!(rig.view().ready_by_level, [70_000, 0, 0]);
+}
+
+#[test]
+fn finishing_counts_the_runs_of_every_lane_against_the_bound() {
+    let mut rig = rig(&[THREE], &[]);
+    rig.spell(&"012".repeat(3_000));
+    assert_eq!(rig.work(1), [2]);
+    let ranges = (2..3_000).map(|one| (Offset::new(one * 3), Offset::new(one * 3)));
+    let (queue, ranges) = (key(), ranges.collect());
+    let reply = rig.queue(QueueCommand::Finish { queue, ranges });
+    let is_refused = matches!(
+        reply,
+        QueueReply::Finished(Err(QueueError::LimitReached(_)))
+    );
+    assert!(is_refused, "{reply:?}");
+}
