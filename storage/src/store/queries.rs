@@ -103,6 +103,11 @@ impl Store {
     #[must_use]
     pub fn hides_above(&self, id: LogId, from: Offset) -> bool {
         let log = self.shared.logs.get(&id);
+        debug_assert!(log.is_some(), "a deleted log reads as damaged before this");
+        debug_assert!(
+            log.is_none_or(|log| from <= log.log_end),
+            "the read began in the log"
+        );
         log.is_some_and(|log| log.mending.limit_read(from, log.log_end) != Some(log.log_end))
     }
 
