@@ -21,7 +21,7 @@ from broker import Broker, binary, wait_until
 from cluster import Cluster
 from https import entry, secured
 from test_grpc import made  # noqa: F401
-from test_http_api import Http
+from test_http_api import JSON, Http
 from test_http_logins import websocket
 from test_socket import Talk
 
@@ -44,7 +44,7 @@ def talk(shared):
 
 
 def do(broker, method, path, body=None):
-    status, answer = Http(broker.http).ask(method, path, body)
+    status, answer = Http(broker.http).ask(method, path, body, JSON if isinstance(body, dict) else None)
     assert status < 300, answer
     return answer
 
