@@ -161,7 +161,8 @@ impl WriteBuffer {
             have,
         } = wanted;
         let (mut added, mut count) = (0, 0_usize);
-        for batch in self.iter_from(from).take_while(|batch| batch.last < upto) {
+        let later = self.batches.range(self.position(from)..);
+        for batch in later.clone().take_while(|batch| batch.last < upto) {
             let total = have + added;
             let is_forced = total == 0 && budget.at_least_one;
             if total + batch.bytes.len() > budget.bytes_max && !is_forced {
@@ -174,7 +175,7 @@ impl WriteBuffer {
             count <= 1 || have + added <= budget.bytes_max,
             "only a single batch may exceed the budget"
         );
-        let batches = self.iter_from(from).take(count);
+        let batches = later.take(count);
         if count >= GATHER_COUNT_MIN && added / count < GATHER_BELOW_BYTES {
             out.push(gather.copy(added, batches.map(|batch| &batch.bytes)));
         } else {
