@@ -430,14 +430,14 @@ fn schedules_that_a_full_disk_refused_take_no_room() {
 
 #[test]
 fn a_small_batch_whose_copies_would_take_much_memory_is_refused() {
-    let mut headers = vec![(&b""[..], None); 400_000];
+    let mut headers = vec![(&b""[..], None); 60_000];
     headers.push((b"rmq-delay", Some(&b"1s"[..])));
     let record = NewRecord {
         headers: &headers,
         ..NewRecord::value(0, b"")
     };
     let mut builder = BatchBuilder::new(0).compression(Compression::Zstd);
-    (0..3).for_each(|_| builder.push(&record).unwrap());
+    (0..20).for_each(|_| builder.push(&record).unwrap());
     let append = Append {
         inspect_bytes_max: DECOMPRESSED_BYTES_MAX,
         ..append("t", builder.build())
@@ -446,7 +446,7 @@ fn a_small_batch_whose_copies_would_take_much_memory_is_refused() {
     let origin = rig.send(PartitionCommand::Append(append).into());
     let refused = rig.appended(origin).unwrap();
     assert!(
-        matches!(&refused, Err(AppendError::InvalidRecord(why)) if why.starts_with("record 2: the waiting records")),
+        matches!(&refused, Err(AppendError::InvalidRecord(why)) if why.starts_with("record 17: the waiting records")),
         "{refused:?}"
     );
 }
