@@ -55,7 +55,8 @@ def rate(broker, configs, requests):
     for number in range(len(requests) + IN_FLIGHT):
         if number >= IN_FLIGHT:
             error, offset = struct.unpack_from(">hq", connection.read(), 18 + len(TOPIC))
-            assert (error, offset) == (0, (number - IN_FLIGHT) * RECORDS)
+            # With headers on, a checkpoint takes an offset now and then.
+            assert error == 0 and offset >= (number - IN_FLIGHT) * RECORDS, (error, offset)
         if number < len(requests):
             connection.socket.sendall(requests[number])
     took = time.perf_counter() - began
