@@ -41,12 +41,10 @@ def hostile_broker(tmp_path):
                        "storage.cache-memory": "32MiB", "storage.journal-size": "16MiB"}.items():
         flags += ["--set", f"{key}={value}"]
     with Bounded(tmp_path / "data", cores=1, flags=flags) as running:
-        code_at_start = running.memory("RssFile")
         yield running
         assert running.process.poll() is None, "the broker died"
         # The code of a debug build takes about 60 MiB and grows with every feature. No client has a say in that.
-        # The kernel may take code pages back after the peak.
-        peak = running.memory("VmHWM") - max(code_at_start, running.memory("RssFile"))
+        peak = running.memory("VmHWM") - running.memory("RssFile")
         print(f"peak memory {peak / MEBI:.0f} MiB of {MEMORY_MAX / MEBI:.0f} MiB, "
               f"log lines {len(running.log().splitlines())}")
         assert peak < MEMORY_MAX, f"{peak} bytes resident"
